@@ -36,6 +36,48 @@ struct StoreHistoryTests {
         while .now < end { try await store.put("/value", "") }
     }
 
+    @Test("a program with an older record type restores whole records")
+    func restoreKeepsUnknownMembers() async throws {
+        struct Older: Codable { var id: Int, name: String }
+        struct Newer: Codable, Equatable { var id: Int, name: String, plan: String? }
+        let older = RecordCollection("/users", key: \Older.id)
+            .indexed(by: RecordIndex("name", unique: true, key: \Older.name))
+        let newer = RecordCollection("/users", key: \Newer.id)
+            .indexed(by: RecordIndex("name", unique: true, key: \Newer.name))
+        let users = [
+            Newer(id: 0, name: "deleted", plan: "yearly"), Newer(id: 1, name: "changed", plan: "monthly"),
+            Newer(id: 2, name: "extended", plan: nil), Newer(id: 3, name: "taken", plan: nil),
+        ]
+        let present = [Newer(id: 3, name: "renamed", plan: "trial"), Newer(id: 4, name: "taken", plan: nil)]
+        try await withScratchDirectory { directory in
+            let store = try await MetadataStore.open(directory)
+            try await newer.insert(contentsOf: users, into: store)
+            let zxid = try store.openView().zxid
+            try await store.write { transaction in
+                try await newer.delete(0, in: transaction)
+                try await newer.put(Newer(id: 1, name: "wrong", plan: "wrong"), in: transaction)
+                try await newer.put(Newer(id: 2, name: "extended", plan: "wrong"), in: transaction)
+                for user in present { try await newer.put(user, in: transaction) }
+            }
+            let past = try await store.history.openView(at: .zxid(zxid))
+            let refusals = try await store.write { transaction in
+                var refusals: [AviaryError.Code] = []
+                for id in 0...4 {
+                    do {
+                        try await older.restore(id, from: past, in: transaction)
+                    } catch let error as AviaryError {
+                        refusals.append(error.code)
+                    }
+                }
+                return refusals
+            }
+            #expect(refusals == [.nodeExists, .noNode])
+            #expect(try await store.read { try await newer.records(in: $0) } == users.prefix(3) + present)
+            #expect(try await newer.verify(in: store).problems.isEmpty)
+            try await store.close()
+        }
+    }
+
     @Test("a past view is an ordinary reader, and the history names the mistake")
     func views() async throws {
         try await withScratchDirectory { directory in

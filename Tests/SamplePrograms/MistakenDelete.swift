@@ -59,15 +59,15 @@ struct MistakenDelete {
         // `start` is just before the mistake began. This throws if the history does not reach back that far.
         let past = try await store.history.openView(at: .time(start))
 
-        // Insert the records that are missing now, a page at a time.
+        // Restore the records that are missing now, a page at a time.
         var page = try await User.all.records(limit: 1_000, in: past)
         while !page.isEmpty {
             let conflicts = try await store.write { transaction in
                 var conflicts: [User] = []
                 for user in page where try await !User.all.contains(user.id, in: transaction) {
-                    if try await User.all.find(user.email, by: User.byEmail, in: transaction) == nil {
-                        try await User.all.insert(user, in: transaction)
-                    } else {
+                    do {
+                        try await User.all.restore(user.id, from: past, in: transaction)
+                    } catch AviaryError.Code.nodeExists {
                         conflicts.append(user)
                     }
                 }

@@ -223,7 +223,7 @@ public struct RecordCollection<Record: Codable & Sendable, Key: OrderedKey>: Sen
     ///
     /// - Throws: `nodeExists` if its primary key, or its key in a unique index, is taken. The closure may continue.
     public nonisolated(nonsending) func insert(_ record: Record, in transaction: WriteTransaction) async throws {
-        try await writer.write(schema.encode(record), replaces: false, in: transaction)
+        try await writer.write(schema.encode(record), existing: .refuse, in: transaction)
     }
 
     /// Adds a record in a transaction of its own. That is faster than `write`, because it needs no reads and no lock.
@@ -245,7 +245,17 @@ public struct RecordCollection<Record: Codable & Sendable, Key: OrderedKey>: Sen
     /// - Throws: `nodeExists` if another record has its key in a unique index; `newerVersion` if the unknown members cannot
     ///   be kept. The closure may continue.
     public nonisolated(nonsending) func put(_ record: Record, in transaction: WriteTransaction) async throws {
-        try await writer.write(schema.encode(record), replaces: true, in: transaction)
+        try await writer.write(schema.encode(record), existing: .merge, in: transaction)
+    }
+
+    /// Adds or replaces a record with its copy in a past state or a backup, including the members that `Record` lacks.
+    ///
+    /// - Throws: `noNode` if `past` has no record with the key; `nodeExists` if another record has its key in a unique
+    ///   index. The closure may continue.
+    public nonisolated(nonsending) func restore(_ key: Key, from past: ReadView, in transaction: WriteTransaction)
+        async throws
+    {
+        try await writer.write(queries.stored(key.encodedKey, in: past), existing: .overwrite, in: transaction)
     }
 
     /// Deletes a record, and returns whether it existed.

@@ -7,11 +7,15 @@ struct CollectionWriter<Record: Codable & Sendable> {
     typealias Encoded = RecordSchema<Record>.Encoded
     private typealias Change = RecordChange<Record>
 
+    /// What a write does with a stored record that has the same primary key.
+    enum Existing { case refuse, merge, overwrite }
+
     let schema: RecordSchema<Record>
 
     private var layout: CollectionLayout { schema.layout }
 
-    nonisolated(nonsending) func write(_ record: Encoded, replaces: Bool, in transaction: WriteTransaction) async throws
+    nonisolated(nonsending) func write(_ record: Encoded, existing: Existing, in transaction: WriteTransaction)
+        async throws
     {
         try await KeyCheck(schema: schema).runOnce(in: transaction)
         await prefetch([record.key], and: entryPaths(record.indexKeys, of: record.key), in: transaction)
@@ -22,11 +26,16 @@ struct CollectionWriter<Record: Codable & Sendable> {
             var json = record.json
             if let former {
                 let path = former.value.path
-                guard replaces else { throw AviaryError(.nodeExists, "\(path.short): the record already exists") }
+                if existing == .refuse { throw AviaryError(.nodeExists, "\(path.short): the record already exists") }
                 if let key = former.record.map(schema.key), key != record.key {
                     throw AviaryError.changedPrimaryKey(at: path, key: key)
                 }
-                json = try schema.merge(json, into: former.value, former: former.record)
+                if existing == .merge {
+                    json = try schema.merge(json, into: former.value, former: former.record)
+                } else {
+                    // Like a merge, this refuses a record of a newer version.
+                    _ = try schema.versioned(former.value)
+                }
             }
             let name = try former?.name ?? freeName(for: record.key, &draft)
             let data = schema.data(of: json)
@@ -117,7 +126,7 @@ struct CollectionWriter<Record: Codable & Sendable> {
             }
         }
         let catalog = try await store.write { transaction in
-            for record in records { try await write(record, replaces: false, in: transaction) }
+            for record in records { try await write(record, existing: .refuse, in: transaction) }
             return try await layout.readCatalog(in: transaction)
         }
         // While records move, the name of a new one may be taken, which only makes the first try fail.
