@@ -78,6 +78,39 @@ struct StoreHistoryTests {
         }
     }
 
+    @Test("a restore refuses a record that the program misreads or cannot decode")
+    func restoreRefusesUnreadableRecords() async throws {
+        struct Stored: Codable { var id: Int, plan: String? }
+        struct Lenient: Codable {
+            let id: Int
+            let plan: String
+
+            init(from decoder: any Decoder) throws {
+                let members = try decoder.container(keyedBy: CodingKeys.self)
+                id = try members.decode(Int.self, forKey: .id)
+                plan = try members.decode(String.self, forKey: .plan) == "paid" ? "paid" : "other"
+            }
+        }
+        let stored = RecordCollection("/users", key: \Stored.id).indexed(by: RecordIndex("plan", key: \Stored.plan))
+        let lenient = RecordCollection("/users", key: \Lenient.id).indexed(by: RecordIndex("plan", key: \Lenient.plan))
+            .skippingUnreadable { _, _ in }
+        let records = [Stored(id: 0, plan: "paid"), Stored(id: 1, plan: "trial"), Stored(id: 2, plan: nil)]
+        try await Deployment.withStore { store in
+            try await stored.insert(contentsOf: records, into: store)
+            let past = try store.openView()
+            try await store.write { try await stored.deleteAll(.all, in: $0) }
+            try await store.write { try await lenient.restore(0, from: past, in: $0) }
+            await expectError(.damaged, saying: "replaces one of its values") {
+                try await store.write { try await lenient.restore(1, from: past, in: $0) }
+            }
+            await #expect(throws: DecodingError.self) {
+                try await store.write { try await lenient.restore(2, from: past, in: $0) }
+            }
+            #expect(try await store.read { try await stored.keys(in: $0) } == [0])
+            #expect(try await stored.verify(in: store).problems.isEmpty)
+        }
+    }
+
     @Test("a past view is an ordinary reader, and the history names the mistake")
     func views() async throws {
         try await withScratchDirectory { directory in

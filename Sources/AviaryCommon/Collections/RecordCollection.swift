@@ -250,8 +250,11 @@ public struct RecordCollection<Record: Codable & Sendable, Key: OrderedKey>: Sen
 
     /// Adds or replaces a record with its copy in a past state or a backup, including the members that `Record` lacks.
     ///
+    /// As with `put`, a new znode gets the declared ACL, and an ephemeral record moves to the caller's session.
+    ///
     /// - Throws: `noNode` if `past` has no record with the key; `nodeExists` if another record has its key in a unique
-    ///   index. The closure may continue.
+    ///   index; `damaged` if the collection has indexes, and the type's decoder replaces one of the record's values; the
+    ///   errors of `find` in `past`. The closure may continue.
     public nonisolated(nonsending) func restore(_ key: Key, from past: ReadView, in transaction: WriteTransaction)
         async throws
     {
