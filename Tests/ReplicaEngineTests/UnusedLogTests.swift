@@ -13,6 +13,7 @@ struct UnusedLogTests {
     private let fileSystem = RealFileSystem()
     private var logPath: FilePath { scratch.path.appending("log") }
     private var segment: FilePath { logPath.appending("log-0000000000000001") }
+    private var latestPosition: FilePath { logPath.appending("durable-position.latest") }
 
     init() throws {
         scratch = try ScratchDirectory("unused-log")
@@ -23,7 +24,8 @@ struct UnusedLogTests {
         var options = LogOptions()
         options.policy = policy
         return try DurableLog.open(
-            fileSystem: fileSystem, directory: logPath, options: options, identity: nil, firstSlotNeeded: .none,
+            fileSystem: fileSystem, directory: logPath, dataDirectory: scratch.path, options: options, identity: nil,
+            firstSlotNeeded: .none,
             onProgress: {})
     }
 
@@ -70,9 +72,8 @@ struct UnusedLogTests {
     @Test("is unused if its membership was torn before it was synced")
     func tornMembership() throws {
         try zero(from: writeLog().offset, byteCount: 4 * 4_096)
-        for name in try fileSystem.list(logPath) where name.hasPrefix("durable-position") {
-            try fileSystem.remove(logPath.appending(name))
-        }
+        try fileSystem.remove(latestPosition)
+        try fileSystem.remove(scratch.path.appending("durable-position"))
         try survey(as: nil)
     }
 
@@ -86,6 +87,7 @@ struct UnusedLogTests {
     func lostGroups(hasPromise: Bool) throws {
         let incarnation = try writeLog(hasPromise: hasPromise).incarnation
         try zero(from: 4_096, byteCount: 1 << 16)
+        try fileSystem.remove(latestPosition)
         guard hasPromise else { return try survey(as: incarnation) }
         let error = #expect(throws: EngineError.self) { try survey(as: incarnation) }
         #expect(error?.description.contains(segment.string) == true)

@@ -140,15 +140,12 @@ package final class StoppedTree {
                 survivors.isEmpty ? nil : try SurvivorLogs(survivors, after: checkpointSlot), after: checkpointSlot)
             return
         }
-        if directory.isArchiveOnly {
-            let hasLog = try directory.hasLog(through: checkpointSlot)
-            guard hasLog else {
+        do throws(EngineError) {
+            if directory.isArchiveOnly, try !directory.hasLog(through: checkpointSlot) {
                 log = nil
                 replay = LogReplay(nil, after: checkpointSlot)
                 return
             }
-        }
-        do throws(EngineError) {
             let own = try directory.openLog(
                 firstSlotNeeded: checkpointSlot.next,
                 segmentCountMax: directory.archive == nil ? .max : OwnLog.segmentCountMin, tolerance: .salvaging)

@@ -98,10 +98,12 @@ package struct FirstStartSurveyor {
         let log: RecoveredLog
         do throws(LogError) {
             // This policy reads past a corrupt group, whose successor repeats the highest slot and promise.
-            log = try LogAudit(fileSystem: fileSystem, directory: directory, policy: .cluster).recovered
+            log = try LogAudit(fileSystem: fileSystem, directory: directory, dataDirectory: path, policy: .cluster)
+                .recovered
         } catch {
             // The directory holds no segments. Other files are irrelevant here.
             if case .missing = error { return }
+            if case .damaged = error, let message { throw EngineError(.damaged, message) }
             throw EngineError(log: error)
         }
         let memberCount = MembershipCodec.decode(log.membership)?.members.count ?? 0

@@ -85,10 +85,11 @@ struct LogRecovery {
             // No group was found, although one must exist. Either the durable position records it, or a segment was retired,
             // which happens only after a later one holds a durable group.
             let first = segments[start]
+            let last = max(recordedGroup, 1)
             throw .damaged(
                 LogDamage(
                     path: first.path, offset: Layout.firstGroupOffset,
-                    part: .groups(first: 1, last: max(recordedGroup, 1)), wasDurable: true))
+                    part: .groups(first: lowest == 1 ? 1 : last, last: last), wasDurable: true))
         }
         try decideEnd()
         finish(segments, start, scans)
