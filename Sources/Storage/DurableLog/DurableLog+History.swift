@@ -13,7 +13,7 @@ extension DurableLog {
     /// Lets the present history be packed in the background. Call this regularly, because it also resumes packing that has
     /// waited for space or for the archive.
     package func packHistory() {
-        if shared.locked({ shared.catalog.allowPacking() }) { shared.packerWake.signal() }
+        if shared.locked({ shared.catalog.allowPacking() }) { packer.wake() }
     }
 
     /// Returns why a segment could not be packed, once. Such a segment is not tried again.

@@ -29,7 +29,6 @@ package final class DurableLog: @unchecked Sendable {
     private let preparerThread: DedicatedThread?
     private let positionThread: DedicatedThread?
     let packer: SegmentPacker
-    private let packerThread: DedicatedThread?
     let archiver: SegmentArchiver?
     private let archiverThread: DedicatedThread?
 
@@ -85,7 +84,6 @@ package final class DurableLog: @unchecked Sendable {
             writerThread = nil
             preparerThread = nil
             positionThread = nil
-            packerThread = nil
             archiverThread = nil
             return
         }
@@ -93,7 +91,6 @@ package final class DurableLog: @unchecked Sendable {
         writerThread = DedicatedThread(name: "log-writer") { lanes.run() }
         preparerThread = DedicatedThread(name: "log-preparer") { [preparer] in preparer.run() }
         positionThread = shared.recorder.map { recorder in DedicatedThread(name: "log-position") { recorder.run() } }
-        packerThread = DedicatedThread(name: "log-packer", niceness: 5) { [packer] in packer.run() }
         archiverThread = archiver.map { archiver in
             DedicatedThread(name: "log-archiver", niceness: 5) { archiver.run() }
         }
@@ -424,8 +421,7 @@ package final class DurableLog: @unchecked Sendable {
         }
         shared.writerWake.signal()
         shared.preparerWake.signal()
-        shared.packerWake.signal()
-        packerThread?.join()
+        packer.stop()
         writerThread?.join()
         preparerThread?.join()
         if writerThread != nil { finishWriting() }

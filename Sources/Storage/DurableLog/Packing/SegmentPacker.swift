@@ -12,13 +12,14 @@ internal import SystemPackage
 ///
 /// A segment that cannot be copied stays as it is. A transient failure is retried.
 final class SegmentPacker: @unchecked Sendable {
-    // Confined to the packer thread. `LogShared.lock` guards the shared state.
+    // Confined to the packer thread, except for `wake` and `stop`. `LogShared.lock` guards the shared state.
 
     private enum Outcome { case worked, idle, shortOfSpace }
 
     private static let retryNanoseconds: UInt64 = 10_000_000_000
 
     private let shared: LogShared
+    private let thread = Mutex<DedicatedThread?>(nil)
     /// The last segment whose file has become a spare.
     private var renamedOrdinal: UInt64 = 0
 
@@ -27,8 +28,24 @@ final class SegmentPacker: @unchecked Sendable {
     /// Packs one segment. Returns whether more work may remain.
     func step() -> Bool { packNext() == .worked }
 
+    /// Starts the thread if this is its first work.
+    func wake() {
+        guard shared.options.runsOwnThreads else { return }
+        thread.withLock { thread in
+            guard thread == nil, shared.locked({ isRunning }) else { return }
+            thread = DedicatedThread(name: "log-packer", niceness: 5) { [self] in run() }
+        }
+        shared.packerWake.signal()
+    }
+
+    /// Waits for the thread to end. The log must be closing.
+    func stop() {
+        shared.packerWake.signal()
+        thread.withLock { $0.take() }?.join()
+    }
+
     /// Runs until the log is closed or has failed.
-    func run() {
+    private func run() {
         while shared.locked({ isRunning }) {
             switch packNext() {
             case .worked: continue
