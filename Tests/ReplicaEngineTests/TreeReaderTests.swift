@@ -35,6 +35,29 @@ struct TreeReaderTests {
         thread.join()
     }
 
+    @Test("a reader does not overtake a writer that waits for another reader")
+    func writerFirst() {
+        let readers = (0..<3).map { _ in shared.takeReader() }
+        let written = Flag()
+        var threads: [DedicatedThread] = []
+        readers[1].share { _ in
+            threads.append(
+                DedicatedThread(name: "writer") { [shared] in
+                    shared.withLock { _ in written.isSet.store(true, ordering: .releasing) }
+                })
+            while readers[0].gate.withLockIfAvailable({ _ in }) != nil { DedicatedThread.yield() }
+            threads.append(
+                DedicatedThread(name: "reader") {
+                    var wasWritten = false
+                    readers[2].share { _ in wasWritten = written.isSet.load(ordering: .acquiring) }
+                    #expect(wasWritten)
+                })
+            // A reader that does not wait has this long to overtake.
+            _ = WakeSignal().wait(nanoseconds: 50_000_000)
+        }
+        for thread in threads { thread.join() }
+    }
+
     @Test("only a reader that has been idle for a whole period loses its caches")
     func trim() {
         let busy = shared.takeReader()

@@ -15,6 +15,8 @@ internal import ZooKeeperWire
     /// The first `readerCount` are set, and never change. They are not counted, because all threads use them.
     private let readers = UnsafeMutablePointer<Unmanaged<TreeReader>>.allocate(capacity: readerCountMax)
     private let readerCount = Atomic(0)
+    /// The threads that hold all gates, or are taking them.
+    private let closerCount = Atomic(0)
     private let replacements = Atomic(0)
     @safe @exclusivity(unchecked) private var trimTick = Tick(rawValue: 0)
 
@@ -103,12 +105,20 @@ internal import ZooKeeperWire
     private func excludingReaders<Result, Failure: Error>(
         _ body: (inout ZnodeTree) throws(Failure) -> Result
     ) throws(Failure) -> Result {
-        readerCount.load(ordering: .acquiring) == 0 ? try body(&tree) : try closingGates(from: 0, body)
+        readerCount.load(ordering: .acquiring) == 0 ? try body(&tree) : try closingGates(body)
     }
 
     /// Takes the gates in their order, and brings the tree's views up to date before `body` runs.
     @inline(never)
     func closingGates<Result, Failure: Error>(
+        _ body: (inout ZnodeTree) throws(Failure) -> Result
+    ) throws(Failure) -> Result {
+        closerCount.add(1, ordering: .relaxed)
+        defer { closerCount.subtract(1, ordering: .relaxed) }
+        return try closingGates(from: 0, body)
+    }
+
+    private func closingGates<Result, Failure: Error>(
         from index: Int, _ body: (inout ZnodeTree) throws(Failure) -> Result
     ) throws(Failure) -> Result {
         guard index == readerCount.load(ordering: .acquiring) else {
@@ -121,6 +131,13 @@ internal import ZooKeeperWire
     }
 
     // MARK: Readers
+
+    /// Waits at the first gate while a thread is taking all of them. That thread may need the gate of a reader that was
+    /// preempted, so the running readers must give up their cores.
+    @inline(__always)
+    func awaitClosers() {
+        if closerCount.load(ordering: .relaxed) > 0 { reader(0).gate.withLock { _ in } }
+    }
 
     /// Adds the first reader now, because that waits for the end of a large command.
     package func expectReaders() { takeReader().putBack() }
@@ -149,7 +166,7 @@ internal import ZooKeeperWire
         if try read(reader.openView(limits)) { return }
         // Writers have outrun the view, so they must wait this time. A quota count that has to be completed ends a view too.
         try lock.withLock { _ throws(TreeFailure) in
-            try closingGates(from: 0) { tree throws(TreeFailure) in try tree.completeQuotaCount(below: path) }
+            try closingGates { tree throws(TreeFailure) in try tree.completeQuotaCount(below: path) }
             guard try read(reader.openView(limits)) else { throw .refused(.viewExpired) }
         }
     }
@@ -188,7 +205,7 @@ internal import ZooKeeperWire
             readerCount.store(count + 1, ordering: .releasing)
         }
         // Without a gate, only the lock excludes the engine.
-        if count == 0 { locked(add) } else { closingGates(from: 0, add) }
+        if count == 0 { locked(add) } else { closingGates(add) }
     }
 
     @inline(__always)

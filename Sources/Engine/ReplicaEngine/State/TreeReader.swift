@@ -43,13 +43,15 @@ internal import ZooKeeperWire
     }
 
     func share(_ body: (borrowing ZnodeTree) -> Void) {
+        unsafe shared.awaitClosers()
         gate.withLock { _ in unsafe body(shared.tree) }
     }
 
-    func exclude(_ body: (inout ZnodeTree) -> Void) { unsafe shared.closingGates(from: 0, body) }
+    func exclude(_ body: (inout ZnodeTree) -> Void) { unsafe shared.closingGates(body) }
 
     func openView(_ limits: ViewLimits) -> TreeView {
         let deadline = limits.deadline
+        unsafe shared.awaitClosers()
         return gate.withLock { _ in
             let view = unsafe shared.tree.makeView(until: deadline, byteCountMax: limits.byteCountMax)
             opened.append(view)
