@@ -169,7 +169,8 @@ package struct PointInTimeTree {
             return try open(scratch)
         }
         guard moment != .end else {
-            let cause = "\(directory.name): there is no intact store or snapshot, and the log lacks its beginning"
+            let cause =
+                "\(directory.name): the log lacks its beginning, and no intact checkpoint or snapshot replaces it"
             throw EngineError(.directoryNotUsable, ([cause] + reasons + ["restore a backup"]).joined(separator: "; "))
         }
         throw tooEarly("no snapshot is old enough for the requested point in time", reasons: reasons)

@@ -141,7 +141,7 @@ package final class StoppedTree {
             return
         }
         do throws(EngineError) {
-            if directory.isArchiveOnly, try !directory.hasLog(through: checkpointSlot) {
+            if directory.isArchiveOnly, try directory.hasLog(through: checkpointSlot) == false {
                 log = nil
                 replay = LogReplay(nil, after: checkpointSlot)
                 return

@@ -132,7 +132,7 @@ package struct LogDamage: Hashable, Sendable, CustomStringConvertible {
     package var isRepairableInPlace: Bool { part == .oneSegmentHeader || part == .unusedSpace }
 
     package var description: String {
-        "\(path), offset \(offset): \(partDescription)\(wasDurable && !isTorn ? " (it had been synced)" : "")"
+        "\(path), offset \(offset): \(partDescription)\(wasDurable && !isTorn ? " (this data had been synced)" : "")"
     }
 
     private var partDescription: String {
