@@ -5,7 +5,7 @@ package import ZnodeTree
 internal import ZooKeeperWire
 
 /// The tree and the locks that guard it (article *ParallelReads*). The engine takes the tree's lock and the gates of all
-/// readers. A reader on another thread takes only its own gate.
+/// readers. A reader on another thread holds only its own gate while it reads.
 @safe package final class SharedTree: @unchecked Sendable {
     // Sendable because the tree changes only under all gates, and `lookahead` only under `lock`.
     private let lock = Mutex<Void>(())
