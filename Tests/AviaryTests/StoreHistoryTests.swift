@@ -78,35 +78,43 @@ struct StoreHistoryTests {
         }
     }
 
-    @Test("a restore refuses a record that the program misreads or cannot decode")
+    @Test("a restore refuses a record only if the program cannot decode it, or may misread its index keys")
     func restoreRefusesUnreadableRecords() async throws {
-        struct Stored: Codable { var id: Int, plan: String? }
+        struct Stored: Codable, Equatable { var id: Int, plan: String?, name: String? }
         struct Lenient: Codable {
             let id: Int
-            let plan: String
+            let plan: String?
+            let name: String
 
             init(from decoder: any Decoder) throws {
                 let members = try decoder.container(keyedBy: CodingKeys.self)
                 id = try members.decode(Int.self, forKey: .id)
-                plan = try members.decode(String.self, forKey: .plan) == "paid" ? "paid" : "other"
+                plan =
+                    ["paid": "paid", "trial": "other"][try members.decodeIfPresent(String.self, forKey: .plan) ?? ""]
+                name = try String(members.decode(String.self, forKey: .name).prefix(3))
             }
         }
         let stored = RecordCollection("/users", key: \Stored.id).indexed(by: RecordIndex("plan", key: \Stored.plan))
         let lenient = RecordCollection("/users", key: \Lenient.id).indexed(by: RecordIndex("plan", key: \Lenient.plan))
             .skippingUnreadable { _, _ in }
-        let records = [Stored(id: 0, plan: "paid"), Stored(id: 1, plan: "trial"), Stored(id: 2, plan: nil)]
+        let records = [
+            Stored(id: 0, plan: "paid", name: "shortened"), Stored(id: 1, plan: nil, name: "a"),
+            Stored(id: 2, plan: "trial", name: "b"), Stored(id: 3, plan: "dropped", name: "c"),
+            Stored(id: 4, plan: "paid", name: nil),
+        ]
         try await Deployment.withStore { store in
             try await stored.insert(contentsOf: records, into: store)
             let past = try store.openView()
+            func restore(_ id: Int) async throws {
+                try await store.write { try await lenient.restore(id, from: past, in: $0) }
+            }
             try await store.write { try await stored.deleteAll(.all, in: $0) }
-            try await store.write { try await lenient.restore(0, from: past, in: $0) }
-            await expectError(.damaged, saying: "replaces one of its values") {
-                try await store.write { try await lenient.restore(1, from: past, in: $0) }
+            for id in [0, 1] { try await restore(id) }
+            for id in [2, 3] {
+                await expectError(.newerVersion, saying: "replaces one of its values") { try await restore(id) }
             }
-            await #expect(throws: DecodingError.self) {
-                try await store.write { try await lenient.restore(2, from: past, in: $0) }
-            }
-            #expect(try await store.read { try await stored.keys(in: $0) } == [0])
+            await #expect(throws: DecodingError.self) { try await restore(4) }
+            #expect(try await store.read { try await stored.records(in: $0) } == Array(records.prefix(2)))
             #expect(try await stored.verify(in: store).problems.isEmpty)
         }
     }

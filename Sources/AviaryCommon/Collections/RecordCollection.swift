@@ -34,17 +34,20 @@ public struct RecordCollection<Record: Codable & Sendable, Key: OrderedKey>: Sen
         queries = CollectionReader(schema: RecordSchema(layout, key: { key($0).encodedKey }, indexKeys: []))
     }
 
-    private func changed(to layout: CollectionLayout, adding keys: [@Sendable (Record) -> [EncodedKey]] = [])
+    private func changed(
+        to layout: CollectionLayout, adding keys: [@Sendable (Record) -> [EncodedKey]] = [], hasManyKeys: Bool = false
+    )
         -> RecordCollection
     {
         var changed = self
-        changed.queries.schema = RecordSchema(layout, key: schema.key, indexKeys: schema.indexKeys + keys)
+        changed.queries.schema = RecordSchema(
+            layout, key: schema.key, indexKeys: schema.indexKeys + keys, hasManyKeys: schema.hasManyKeys || hasManyKeys)
         return changed
     }
 
     /// Returns the collection with one more index. If the collection was written without it, call `migrate`.
     public func indexed(by index: RecordIndex<Record, some OrderedKey>) -> RecordCollection {
-        changed(to: layout.adding(indexes: [index.definition]), adding: [index.keys])
+        changed(to: layout.adding(indexes: [index.definition]), adding: [index.keys], hasManyKeys: index.hasManyKeys)
     }
 
     /// Returns the collection with its next version, which `migrate` stores. The first version is 1.
@@ -253,12 +256,13 @@ public struct RecordCollection<Record: Codable & Sendable, Key: OrderedKey>: Sen
     /// As with `put`, a new znode gets the declared ACL, and an ephemeral record moves to the caller's session.
     ///
     /// - Throws: `noNode` if `past` has no record with the key; `nodeExists` if another record has its key in a unique
-    ///   index; `damaged` if the collection has indexes, and the type's decoder replaces one of the record's values; the
+    ///   index; `newerVersion` if the type's decoder replaces a value and `past` does not confirm the index keys; the
     ///   errors of `find` in `past`. The closure may continue.
     public nonisolated(nonsending) func restore(_ key: Key, from past: ReadView, in transaction: WriteTransaction)
         async throws
     {
-        try await writer.write(queries.stored(key.encodedKey, in: past), existing: .overwrite, in: transaction)
+        let record = try await PastRecord(schema: schema, past: past).read(key.encodedKey)
+        try await writer.write(record, existing: .overwrite, in: transaction)
     }
 
     /// Deletes a record, and returns whether it existed.

@@ -15,6 +15,11 @@ final class MemberLookups {
         return CanonicalJSON.text(of: document, omitting: omitted)
     }
 
+    /// Removes the members that a type never looks up. Returns nil if it cannot decode the text.
+    static func removeIgnored<Record: Decodable>(by type: Record.Type, from text: [UInt8]) -> [UInt8]? {
+        ignored(by: type, in: text).map { CanonicalJSON.text(of: $0.document, omitting: Set($0.members.map(\.index))) }
+    }
+
     /// - Returns: each ignored member with the names that lead to it. Nil if the type cannot decode the text.
     private static func ignored<Record: Decodable>(by type: Record.Type, in text: [UInt8])
         -> (document: JSONDocument, members: [(index: Int, names: [String])])?

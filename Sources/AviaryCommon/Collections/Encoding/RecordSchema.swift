@@ -22,6 +22,8 @@ final class RecordSchema<Record: Codable & Sendable>: Sendable {
     let key: @Sendable (Record) -> EncodedKey
     /// One for each of `layout.indexes`.
     let indexKeys: [@Sendable (Record) -> [EncodedKey]]
+    /// Whether a record can have several keys in one of them.
+    let hasManyKeys: Bool
     /// Whether `KeyCheck` has passed on stored records, for all keys and for the primary key.
     let hasCheckedKeys = Atomic(false)
     let hasCheckedPrimaryKey = Atomic(false)
@@ -30,11 +32,12 @@ final class RecordSchema<Record: Codable & Sendable>: Sendable {
 
     init(
         _ layout: CollectionLayout, key: @escaping @Sendable (Record) -> EncodedKey,
-        indexKeys: [@Sendable (Record) -> [EncodedKey]]
+        indexKeys: [@Sendable (Record) -> [EncodedKey]], hasManyKeys: Bool = false
     ) {
         self.layout = layout
         self.key = key
         self.indexKeys = indexKeys
+        self.hasManyKeys = hasManyKeys
         expectedCatalog = Mutex(layout.complete.data)
     }
 
@@ -132,6 +135,16 @@ final class RecordSchema<Record: Codable & Sendable>: Sendable {
 
     /// Whether decoding replaces or omits a value.
     func readsPartly(_ value: ZnodeValue) -> Bool { decoding(of: value) { $0.exceeds($1) } }
+
+    /// Whether decoding replaces or omits a value that the type has looked up. Unknown members do not count.
+    func changesKnownValue(of json: [UInt8], decodedAs record: Record) throws -> Bool {
+        let encoded = try JSONOutput.encode(record)
+        guard encoded != json else { return false }
+        guard let known = MemberLookups.removeIgnored(by: Record.self, from: json).flatMap({ CanonicalJSON($0) }),
+            let seen = CanonicalJSON(encoded)
+        else { return true }
+        return known.exceeds(seen)
+    }
 
     private func decoding(of value: ZnodeValue, differs: (_ stored: CanonicalJSON, _ seen: CanonicalJSON) -> Bool)
         -> Bool

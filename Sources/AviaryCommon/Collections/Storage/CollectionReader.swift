@@ -94,18 +94,6 @@ struct CollectionReader<Record: Codable & Sendable>: Sendable {
         return page
     }
 
-    /// A record with all of its stored members, in the declared version.
-    nonisolated(nonsending) func stored(_ key: EncodedKey, in reader: any ZnodeReader) async throws
-        -> RecordSchema<Record>.Encoded
-    {
-        // A skipped record would appear not to exist.
-        let page = try await CollectionReader(schema: schema).find(key, by: nil, in: reader)
-        guard let record = page.first, let value = try await reader.find(layout.records.path(of: page.places[0].name))
-        else { throw AviaryError(.noNode, "\(layout.records.path(of: key).short): the past state has no such record") }
-        if !layout.indexes.isEmpty, schema.misreads(value) { throw AviaryError.misreadRecord(at: value.path) }
-        return try .init(key: key, json: schema.currentJSON(of: value), indexKeys: schema.allIndexKeys(of: record))
-    }
-
     nonisolated(nonsending) func records(
         _ query: RecordQuery, following: Record?, limit: Int, in reader: any ZnodeReader
     )
