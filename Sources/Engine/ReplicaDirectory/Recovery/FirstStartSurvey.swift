@@ -103,7 +103,6 @@ package struct FirstStartSurveyor {
         } catch {
             // The directory holds no segments. Other files are irrelevant here.
             if case .missing = error { return }
-            if case .damaged = error, let message { throw EngineError(.damaged, message) }
             throw EngineError(log: error)
         }
         let memberCount = MembershipCodec.decode(log.membership)?.members.count ?? 0
