@@ -47,6 +47,16 @@ def systems(machines, port=2181):
     return {machine.system_at(port) for machine in machines}
 
 
+def settle(site, command, statuses):
+    """Repeats the command, as it asks, while ZooKeeper's election lasts. A failed round takes initLimit, a minute."""
+    for _ in range(3):
+        output = site.run(command, [*statuses, 69])
+        if "wait for its election" not in output:
+            break
+    assert "incomplete:" not in output and "unreachable:" not in output, output
+    return output
+
+
 def assert_fenced(site):
     site.start("zookeeper", site.old)
     for machine in site.old:
@@ -139,7 +149,7 @@ def test_a_service_with_another_configuration_starts_no_separate_trees(tmp_path)
             machine.write("etc/aviary/alone.cfg", "".join(line for line in lines if not line.startswith("server.")))
             command = machine.etc / "aviary/command"
             command.write_text(command.read_text().replace("zoo.cfg", "alone.cfg"))
-        assert "restored:" in site.run(manual("move") + " --timeout 40", [1])
+        assert "restored:" in settle(site, manual("move") + " --timeout 40", [1])
         assert "prepared this copy for the servers [1,2,3]" in (site.new[0].lib / "aviary.log").read_text()
         site.witness.verify()
 
@@ -223,7 +233,7 @@ def test_a_fault_at_any_step_leaves_one_system(tmp_path, step, fault):
         watcher = pool.submit(watch_systems, site, stopped)
         try:
             interrupt(site, command, step, fault)
-            output = site.run(command, [0, 1])
+            output = settle(site, command, [0, 1])
             if "stop it if it serves nothing" in output:
                 assert systems(site.old) == {"zookeeper"} and "aviary" not in systems(site.new, 2182), output
                 for machine in site.new:
@@ -279,7 +289,7 @@ def test_a_failed_stop_leaves_zookeeper_serving(tmp_path, count):
     with serving_site(tmp_path) as site:
         for machine in site.old[:count]:
             (machine.lib / "fail-stop-zookeeper").touch()
-        assert "restored:" in site.run(manual("move"), [1])
+        assert "restored:" in settle(site, manual("move"), [1])
         assert systems(site.old) == {"zookeeper"}
         site.witness.verify()
 
@@ -295,7 +305,7 @@ def test_a_silent_host_does_not_keep_zookeeper_down(tmp_path):
         assert "silent" in move.communicate(timeout=240)[0] and move.returncode == 69
         site.witness.verify()
         site.run("ip route delete blackhole 10.0.0.2")
-        assert "restored:" in site.run(manual("move"), [1])
+        assert "restored:" in settle(site, manual("move"), [1])
 
 
 @pytest.mark.campaign
