@@ -15,7 +15,7 @@ struct DelayOptions: ParsableArguments {
 
     func validate() throws {
         try check(linkDelayMicroseconds, in: 0...200_000, "--link-delay-microseconds")
-        try check(syncDelayMicroseconds, in: 0...500_000, "--sync-delay-microseconds")
+        try check(syncDelayMicroseconds, in: 0...1_000_000, "--sync-delay-microseconds")
     }
 
     /// Returns the recipes with these delays. Throws if a server cannot have them, because it would have an advantage.
