@@ -57,4 +57,19 @@ struct DiskSpaceTests {
         #expect(!isFilling(free: 112, logFree: 16))
         #expect(isFilling(free: 111, logFree: 16) && isFilling(free: 112, logFree: 15))
     }
+
+    @Test("a disk is filling before its headroom ends, however far the snapshots lag", arguments: [0, 40, 200, 900])
+    func fillingWithLaggingSnapshot(releasable: Int) {
+        var shared = DiskSpace(
+            volumeByteCount: 1_000 * mebibyte, segmentByteCount: 4 * mebibyte,
+            releasableByteCount: releasable * mebibyte)
+        var separate = shared
+        shared.freeByteCount = shared.reserveByteCount + 49 * mebibyte
+        #expect(shared.isFilling && !shared.isLow)
+        separate.logFreeByteCount = 11 * mebibyte
+        #expect(separate.isFilling && !separate.isLow)
+
+        shared.freeByteCount = shared.reserveByteCount + 60 * mebibyte
+        #expect(shared.isFilling == (releasable == 0))
+    }
 }

@@ -65,9 +65,11 @@ struct DiskSpace {
 
     /// Whether the headroom will end once the tree has grown by about a third, or other programs have taken a little more.
     var isFilling: Bool {
-        let releasable = logFreeByteCount == nil ? releasableByteCount : 0
-        return dataHeadroom + releasable < max(copyByteCount, min(volumeByteCount / 10, 1 << 30))
-            || logHeadroom + releasableByteCount < 2 * segmentByteCount
+        // A snapshot is due once it would release more than the headroom. If it lags, writes can use up the headroom first.
+        let released = min(releasableByteCount, logHeadroom)
+        let dataRoom = logFreeByteCount == nil ? dataHeadroom + released : dataHeadroom
+        return dataRoom < max(copyByteCount, min(volumeByteCount / 10, 1 << 30))
+            || logHeadroom + released < 2 * segmentByteCount
     }
 
     /// A snapshot exceeds the previous one by about the log between them.
