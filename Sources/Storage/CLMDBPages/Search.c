@@ -162,7 +162,6 @@ static inline bool follow(bisection *step) {
         return false;
     }
     search->index = step->first;
-    aviary_prefetch_excerpt(step->file, search->page, search->index);
     uintptr_t start = (uintptr_t)search->row.value;
     for (uintptr_t line = start & ~63ul; line < start + search->row.value_size; line += 64) __builtin_prefetch((void *)line);
     return false;
@@ -195,6 +194,7 @@ static inline bisection begin(aviary_search *search) {
 void aviary_probe(aviary_search *searches, size_t search_count) {
     for (aviary_search *next = searches; next < searches + search_count;) {
         bisection steps[search_width];
+        aviary_search *first = next;
         size_t count = 0;
         for (; count < search_width && next < searches + search_count; next++) {
             next->outcome = next->file ? aviary_outcome_corrupt : aviary_outcome_absent;
@@ -208,6 +208,10 @@ void aviary_probe(aviary_search *searches, size_t search_count) {
                 if (follow(step)) steps[reached++] = *step;
             }
             count = reached;
+        }
+        // In a loop of its own, for the same reason as in `enter`.
+        for (aviary_search *search = first; search < next; search++) {
+            if (search->outcome == aviary_outcome_found) aviary_prefetch_excerpt(search->file, search->page, search->index);
         }
     }
 }
