@@ -121,8 +121,8 @@ def test_the_collections_benchmark_compares_with_sqlite(tmp_path):
     command = [Aviary.executable.parent / "aviary-bench", "collections", "--sizes", "1", *sizes]
     output = subprocess.run(command, capture_output=True, check=True, timeout=120).stdout
     figures = json.loads(output)["findings"]["figures"]
-    assert len(figures) == 22 + 30 * 3 and all(figure["rounds"][0] > 0 for figure in figures), figures
-    assert [figure["server"] for figure in figures[22:]] == ["aviary", "sqlite", "lmdb"] * 30
+    assert len(figures) == 22 + 31 * 3 and all(figure["rounds"][0] > 0 for figure in figures), figures
+    assert [figure["server"] for figure in figures[22:]] == ["aviary", "sqlite", "lmdb"] * 31
 
 
 @pytest.mark.benchmark
