@@ -119,6 +119,43 @@ struct StoreHistoryTests {
         }
     }
 
+    enum IndexDoubt: CaseIterable { case none, olderVersion, repairMark, severalKeys }
+
+    @Test("only a current and intact index with one key per record confirms a key", arguments: IndexDoubt.allCases)
+    func restoreDistrustsIndexes(doubt: IndexDoubt) async throws {
+        struct Stored: Codable { var id: Int, plan: String }
+        struct Lenient: Codable {
+            let id: Int
+            let plan: String
+
+            init(from decoder: any Decoder) throws {
+                let members = try decoder.container(keyedBy: CodingKeys.self)
+                id = try members.decode(Int.self, forKey: .id)
+                plan = try members.decode(String.self, forKey: .plan) == "paid" ? "paid" : "other"
+            }
+        }
+        let stored = RecordCollection("/users", key: \Stored.id)
+            .indexed(by: RecordIndex("plan", key: { (_: Stored) in "other" }))
+        let index: RecordIndex<Lenient, String> =
+            doubt == .severalKeys ? RecordIndex("plan", keys: { [$0.plan] }) : RecordIndex("plan", key: \.plan)
+        let lenient = RecordCollection("/users", key: \Lenient.id)
+            .indexed(by: index.version(doubt == .olderVersion ? 2 : 1))
+        try await Deployment.withStore { store in
+            try await stored.insert(contentsOf: [Stored(id: 0, plan: "trial")], into: store)
+            if doubt == .repairMark { try await store.put("/users/needs-repair", "") }
+            let past = try store.openView()
+            try await store.write { try await stored.deleteAll(.all, in: $0) }
+            _ = try await lenient.migrate(in: store)
+            func restore() async throws { try await store.write { try await lenient.restore(0, from: past, in: $0) } }
+            if doubt == .none {
+                try await restore()
+            } else {
+                await expectError(.newerVersion, saying: "replaces one of its values") { try await restore() }
+            }
+            #expect(try await store.read { try await lenient.count(in: $0) } == (doubt == .none ? 1 : 0))
+        }
+    }
+
     @Test("a past view is an ordinary reader, and the history names the mistake")
     func views() async throws {
         try await withScratchDirectory { directory in

@@ -26,11 +26,14 @@ struct PastRecord<Record: Codable & Sendable> {
         return .init(key: key, json: json, indexKeys: keys)
     }
 
-    /// Whether these were the record's keys. An entry can prove that only if its index has one key per record.
+    /// Whether these were the record's keys. An entry can prove that only if its index has one key per record, had the
+    /// declared version, and needed no repair.
     private nonisolated(nonsending) func confirms(_ keys: [[EncodedKey]], of name: EncodedKey) async throws -> Bool {
-        guard !schema.hasManyKeys else { return false }
-        for number in keys.indices {
-            guard let entry = layout.indexes[number].entries(keys[number], of: name).first,
+        guard !schema.hasManyKeys, try await past.find(layout.paths.repairMark) == nil else { return false }
+        let catalog = try await layout.readCatalog(in: past)
+        for (number, index) in layout.indexes.enumerated() {
+            guard catalog.sharesIndex(named: index.name, with: layout.complete.catalog),
+                let entry = index.entries(keys[number], of: name).first,
                 try await past.find(layout.entries[number].path(of: entry))?.data == name.bytes
             else { return false }
         }
