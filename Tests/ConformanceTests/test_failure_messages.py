@@ -14,15 +14,15 @@ def test_a_peer_that_is_down_is_reported_as_unreachable(tmp_path):
         assert "peer connection refused" not in server.output
 
 
-def test_a_restored_directory_tells_an_unreadable_log_from_an_older_one(tmp_path):
+def test_a_restored_directory_gives_the_same_remedy_for_an_intact_and_an_unreadable_log(tmp_path):
     with Aviary(tmp_path / "old") as old, Aviary(tmp_path / "new") as new:
         aviaryctl("create", "/kept", "-s", old.start().hosts)
         assert old.stop() == 0
         aviaryctl("restore", old.data, new.data)
         shutil.copytree(old.data / "log", new.data / "log", dirs_exist_ok=True)
-        assert "holds an older one" in new.refuse()
+        assert "already holds one; move that away" in new.refuse()
         segment = min((new.data / "log").glob("log-*"))
         segment.unlink()
         segment.mkdir()
         said = new.refuse()
-        assert segment.name in said and "holds an older one" not in said
+        assert segment.name in said and "move that away" in said and "from a backup" not in said

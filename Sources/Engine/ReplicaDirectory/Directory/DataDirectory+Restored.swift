@@ -43,7 +43,7 @@ extension DataDirectory {
                 "\(path): the store has changed since the restore; empty the directory and run aviaryctl restore again")
         }
         try discardUnusedLog(
-            refusal: "\(path) was restored and needs a new transaction log, but \(logPath) holds an older one; move "
+            refusal: "\(path) was restored and needs a new transaction log, but \(logPath) already holds one; move "
                 + "that away, or use another log directory")
         return base
     }

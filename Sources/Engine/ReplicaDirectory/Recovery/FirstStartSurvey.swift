@@ -103,6 +103,9 @@ package struct FirstStartSurveyor {
         } catch {
             // The directory holds no segments. Other files are irrelevant here.
             if case .missing = error { return }
+            if case .damaged(let damage) = error, let message {
+                throw EngineError(.damaged, "transaction log: \(damage); \(message)")
+            }
             throw EngineError(log: error)
         }
         let memberCount = MembershipCodec.decode(log.membership)?.members.count ?? 0
