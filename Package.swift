@@ -96,7 +96,7 @@ let engine: [Target] = [
     .target(
         name: "ReplicaDirectory",
         dependencies: [
-            "CoreTypes", "ZooKeeperWire", "Consensus", "ZnodeTree", "PosixIO", "DurableLog", "ZnodeStore",
+            "CoreTypes", "ZooKeeperWire", "Consensus", "PeerWire", "ZnodeTree", "PosixIO", "DurableLog", "ZnodeStore",
             "SnapshotFile", "LZ4", system, deque,
         ],
         path: "Sources/Engine/ReplicaDirectory", swiftSettings: strict),

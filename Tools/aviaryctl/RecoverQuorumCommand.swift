@@ -13,7 +13,8 @@ struct RecoverQuorumCommand: ParsableCommand {
         discussion: """
             Stop all remaining servers and list their data directories. They may be corrupt in different places. \
             Their logs are merged as a new leader would merge them. With a majority of the voters, every \
-            acknowledged write is recovered. With fewer, the newest writes may be missing, so the command needs --lossy.
+            acknowledged write is recovered. With fewer, the newest writes may be missing, so the command needs --lossy. \
+            Give the servers' own directories: an older copy of one lacks writes, and is not always recognized.
 
             The directories are not changed. Restore the snapshot into an empty directory on every server of the \
             new cluster. The old servers cannot join the new cluster by accident.

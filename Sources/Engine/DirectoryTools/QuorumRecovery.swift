@@ -18,6 +18,8 @@ package struct QuorumRecovery {
         /// Whether the survivors are a majority of the voters. If so, every acknowledged write is on at least one of
         /// them.
         package var isQuorum = false
+        /// These do not count toward the majority.
+        var oldCopies: [FilePath] = []
         /// The number of slots that no surviving replica knows to be chosen. Their writes may never have been
         /// acknowledged.
         package var unconfirmedSlotCount = 0
@@ -30,8 +32,9 @@ package struct QuorumRecovery {
         package var omissions: Omissions {
             var omissions = Omissions()
             if !isQuorum {
+                let uncounted = oldCopies.map { " (\($0) does not count, because it is an old copy)" }.joined()
                 omissions.add(
-                    "the newest writes, if only the lost servers had them",
+                    "the newest writes, if only the lost servers had them\(uncounted)",
                     remedy: "add the directories of a majority of the \(voterCount) voters")
             }
             for slot in damagedSlots {
@@ -122,15 +125,14 @@ package struct QuorumRecovery {
         // two during a reconfiguration. Voters are matched by incarnation, so the old directory of a replica that later
         // rejoined with a new one does not count.
         let voters = tree.memberships.map { $0.members.filter(\.isVoter) }
-        let isQuorum = voters.allSatisfy { voters in
-            directories.count { directory in voters.contains { $0.identity == directory.state.identity } }
-                > voters.count / 2
-        }
         let doubts = (tree.source as? SurvivorLogs)?.doubts ?? SurvivorLogs.Doubts()
+        let current = directories.filter { !doubts.oldCopies.contains($0.directory.path) }.map(\.state.identity)
+        let isQuorum = voters.allSatisfy { $0.count { current.contains($0.identity) } > $0.count / 2 }
         return Report(
             replicas: directories.map { $0.state.serverIDs[$0.state.identity.replica] }.sorted(),
             voterCount: voters.last?.count ?? 0,
-            isQuorum: !voters.isEmpty && isQuorum, unconfirmedSlotCount: doubts.unconfirmedSlotCount,
+            isQuorum: !voters.isEmpty && isQuorum, oldCopies: doubts.oldCopies,
+            unconfirmedSlotCount: doubts.unconfirmedSlotCount,
             damagedSlots: doubts.damagedSlots, isLogIncomplete: doubts.isLogIncomplete,
             written: PointInTimeSnapshot.Written(slot: .none, zxid: .zero, time: .zero, znodeCount: 0, byteCount: 0))
     }

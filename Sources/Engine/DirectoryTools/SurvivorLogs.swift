@@ -19,6 +19,8 @@ final class SurvivorLogs: ProposalSource {
         var damagedSlots: [Slot] = []
         /// Whether a log was written without syncs, or lost records that cannot be identified.
         var isLogIncomplete = false
+        /// The directories that are known to have synced more than they hold.
+        var oldCopies: [FilePath] = []
     }
 
     private struct Log {
@@ -45,6 +47,7 @@ final class SurvivorLogs: ProposalSource {
 
     /// - Parameter checkpoint: the slot after which reading starts.
     init(_ directories: [StoppedDirectory], after checkpoint: Slot) throws(EngineError) {
+        let witnesses = directories.compactMap { PeersFile.read(in: $0.directory) }
         for directory in directories where directory.hasLog {
             let log = try EngineError.unlessCorrupt { () throws(EngineError) in
                 try directory.openLog(firstSlotNeeded: checkpoint.next, tolerance: .salvaging)
@@ -55,6 +58,11 @@ final class SurvivorLogs: ProposalSource {
             }
             logs.append(
                 Log(path: directory.directory.path, recovered: log.recovered, reader: log.makeReader()))
+            if DirectoryMarker.outdated.isRecorded(in: directory.directory)
+                || witnesses.contains(where: { $0.isAhead(of: log.recovered) })
+            {
+                doubts.oldCopies.append(directory.directory.path)
+            }
             let report = log.recovered.report
             // A store that is ahead of its log means that the newest segments are missing.
             let stored = (try? ZnodeStore.checkpointSlot(in: directory.directory.storePath)) ?? .none

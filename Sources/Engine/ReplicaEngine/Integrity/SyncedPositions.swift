@@ -23,14 +23,8 @@ final class SyncedPositions {
     /// By replica.
     @safe @exclusivity(unchecked) private var positions = [SyncedPosition?](repeating: nil, count: 256)
 
-    /// The position of a directory after which another one has connected with the same server ID.
-    struct Earlier: Equatable {
-        var replica: ReplicaID
-        var position: SyncedPosition
-    }
-
     /// Oldest first. These directories may return, and may get a vote again.
-    var earlier: [Earlier] = []
+    var earlier: [PeersFile.Earlier] = []
 
     init(state: EngineState) {
         replay = state.parts.replay
@@ -75,7 +69,7 @@ final class SyncedPositions {
         let place = earlier.firstIndex { $0.replica == sender.replica && $0.position.incarnation == sender.incarnation }
         let returned = place.map { earlier.remove(at: $0).position }
         guard let left = exchange(&positions[Int(sender.replica.rawValue)], with: returned) else { return }
-        earlier = earlier.suffix(KnownDirectories.countMax - 1) + [Earlier(replica: sender.replica, position: left)]
+        earlier = earlier.suffix(KnownDirectories.countMax - 1) + [.init(replica: sender.replica, position: left)]
     }
 
     /// Tells a voter that has just connected the highest slot and ballot that it is known to have synced, so that it

@@ -20,12 +20,6 @@ struct RemovedServers {
         var firstWithheldSlot: Slot?
     }
 
-    /// A removed server whose grace period has ended, as `PeersFile` stores it.
-    struct CutOff: Equatable {
-        var incarnation: Incarnation?
-        var firstWithheldSlot: Slot
-    }
-
     private var entries: [ReplicaID: Entry] = [:]
 
     /// How long a removed server still receives new slots. It needs that time because it keeps serving its clients for
@@ -39,14 +33,14 @@ struct RemovedServers {
         entries.isEmpty ? nil : entries[replica]?.firstWithheldSlot
     }
 
-    var cutOffs: [ReplicaID: CutOff] {
+    var cutOffs: [ReplicaID: PeersFile.CutOff] {
         entries.compactMapValues { entry in
-            entry.firstWithheldSlot.map { CutOff(incarnation: entry.incarnation, firstWithheldSlot: $0) }
+            entry.firstWithheldSlot.map { .init(incarnation: entry.incarnation, firstWithheldSlot: $0) }
         }
     }
 
     /// Restores a removal that an earlier run has saved. One that the tree still shows is newer, and is kept.
-    mutating func restore(_ cutOff: CutOff, of replica: ReplicaID) {
+    mutating func restore(_ cutOff: PeersFile.CutOff, of replica: ReplicaID) {
         guard entries[replica] == nil else { return }
         entries[replica] = Entry(
             incarnation: cutOff.incarnation, deadline: Tick(rawValue: 0), firstWithheldSlot: cutOff.firstWithheldSlot)

@@ -1,22 +1,45 @@
-internal import Consensus
-internal import CoreTypes
-internal import PeerWire
-internal import PosixIO
+package import Consensus
+package import CoreTypes
+package import DurableLog
+package import PeerWire
+package import PosixIO
 internal import SystemPackage
 
 /// The file `peers` of a data directory: how far each peer is known to have synced, which servers were removed, and
 /// which directories are duplicates or former voters. The article *Replication* has the format.
-struct PeersFile: Equatable {
-    var positions: [ReplicaID: SyncedPosition] = [:]
-    var removed: [ReplicaID: RemovedServers.CutOff] = [:]
-    var earlier: [SyncedPositions.Earlier] = []
-    var formerVoters: [ReplicaIdentity] = []
-    var duplicates: [ReplicaIdentity] = []
+package struct PeersFile: Equatable, Sendable {
+    /// A removed server whose grace period has ended.
+    package struct CutOff: Equatable, Sendable {
+        package var incarnation: Incarnation?
+        package var firstWithheldSlot: Slot
+
+        package init(incarnation: Incarnation?, firstWithheldSlot: Slot) {
+            self.incarnation = incarnation
+            self.firstWithheldSlot = firstWithheldSlot
+        }
+    }
+
+    /// The position of a directory after which another one has connected with the same server ID.
+    package struct Earlier: Equatable, Sendable {
+        package var replica: ReplicaID
+        package var position: SyncedPosition
+
+        package init(replica: ReplicaID, position: SyncedPosition) {
+            self.replica = replica
+            self.position = position
+        }
+    }
+
+    package var positions: [ReplicaID: SyncedPosition] = [:]
+    package var removed: [ReplicaID: CutOff] = [:]
+    package var earlier: [Earlier] = []
+    package var formerVoters: [ReplicaIdentity] = []
+    package var duplicates: [ReplicaIdentity] = []
 
     /// Enough for two lines for each of the 254 replica numbers, and for the three lists of directories.
     private static let byteCountMax = 65_536
 
-    var text: String {
+    package var text: String {
         func line(_ kind: String, _ replica: ReplicaID, _ position: SyncedPosition) -> String {
             "\(kind) \(replica.rawValue) \(position.incarnation.value) \(position.promised.round) "
                 + "\(position.promised.replica.rawValue) \(position.slot.rawValue)\n"
@@ -34,10 +57,10 @@ struct PeersFile: Equatable {
         return body + "crc32c \(DirectoryState.checksum(body))\n"
     }
 
-    init() {}
+    package init() {}
 
     /// Reads what `text` writes; nil for anything else.
-    init?(_ text: String) {
+    package init?(_ text: String) {
         for line in text.split(separator: "\n").dropFirst().dropLast() {
             let words = line.split(separator: " ").map(String.init)
             guard words.count > 2, let replica = UInt8(words[1]).map(ReplicaID.init(rawValue:)) else { return nil }
@@ -66,8 +89,15 @@ struct PeersFile: Equatable {
         guard self.text == text else { return nil }
     }
 
+    /// Whether a peer's log ends before what that peer is known to have synced, which makes it an old copy.
+    package func isAhead(of log: RecoveredLog) -> Bool {
+        (positions.values + earlier.map(\.position)).contains {
+            $0.incarnation == log.identity.incarnation && ($0.promised > log.promised || $0.slot > log.reachedSlot)
+        }
+    }
+
     /// Returns an empty value if the file is missing, and nil if it is corrupt or unreadable.
-    static func read(in directory: DataDirectory) -> PeersFile? {
+    package static func read(in directory: DataDirectory) -> PeersFile? {
         let path = directory.path.appending(entry: .peers)
         if (try? directory.fileSystem.exists(path)) == false { return PeersFile() }
         let bytes = try? directory.fileSystem.readFile(path, byteCountMax: byteCountMax)
@@ -75,7 +105,7 @@ struct PeersFile: Equatable {
     }
 
     /// Replaces the file. A failure leaves the older contents.
-    func write(in directory: DataDirectory) throws(FileError) {
+    package func write(in directory: DataDirectory) throws(FileError) {
         let bytes = Array(text.utf8)
         try unsafe directory.fileSystem.replaceFile(directory.path.appending(entry: .peers), with: bytes.span.bytes)
     }
