@@ -239,6 +239,27 @@ struct StoreHistoryTests {
         }
     }
 
+    @Test("a leftover copy of the log does not pass for the whole history")
+    func leftoverLog() async throws {
+        try await withScratchDirectory { directory in
+            var options = StoreOptions()
+            func write(_ path: String) async throws {
+                let store = try await MetadataStore.open(directory + "/data", options: options)
+                try await store.create(path)
+                try await store.close()
+            }
+            try await write("/old")
+            try FileManager.default.copyItem(atPath: directory + "/data/log", toPath: directory + "/log")
+            options.logDirectory = directory + "/log"
+            try await write("/new")
+            await expectError(.damaged, saying: "had been synced") {
+                try await StoreHistory(directory + "/data").transactions(under: "/new")
+            }
+            let history = StoreHistory(directory + "/data", logDirectory: options.logDirectory)
+            #expect(try await history.transactions(under: "/new").count == 1)
+        }
+    }
+
     @Test("the history of a busy store is never reported as corrupt")
     func busy() async throws {
         try await withScratchDirectory { directory in

@@ -89,9 +89,7 @@ struct LogCommand: ParsableCommand {
                     "\(history.unknownResultCount) requests have no result and may have failed: they are not known to be "
                         + "committed, or no snapshot precedes them; --archive may supply one")
             }
-            let lost =
-                history.log.recovered.report.damages.filter { $0.preventsStart && !$0.isRepairableInPlace }
-                + history.log.skipped.sorted { $0.key < $1.key }.map(\.value)
+            let lost = history.gaps
             for damage in lost { printError("DAMAGED \(damage)") }
             guard !lost.isEmpty || history.hasDamagedRecords else { return }
             printError("the result may lack commands, because part of the log is corrupt; run aviaryctl verify")

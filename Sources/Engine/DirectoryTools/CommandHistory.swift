@@ -58,6 +58,19 @@ package final class CommandHistory {
     package private(set) var unknownResultCount = 0
     /// Whether a selected record was corrupt.
     package private(set) var hasDamagedRecords = false
+    /// The parts of the log that are missing or unreadable, among those searched so far. Their records yield no entry.
+    package var gaps: [LogDamage] {
+        log.recovered.report.damages.filter { $0.preventsStart && !$0.isRepairableInPlace }
+            + log.skipped.sorted { $0.key < $1.key }.map(\.value)
+    }
+    /// An upper bound on the slots in `gaps`; nil if there are none.
+    var lastSlotInGaps: Slot? {
+        gaps.map { gap in
+            let name = gap.path.lastComponent?.string ?? ""
+            let next = log.segments.first { $0.path.lastComponent?.string ?? "" > name }
+            return next?.highestSlotBefore ?? log.recovered.reachedSlot
+        }.max()
+    }
     private let filter: Filter
     private var executes = true
     /// The number of log bytes read so far, out of a total of `byteCount`.

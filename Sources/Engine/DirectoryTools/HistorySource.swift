@@ -50,21 +50,30 @@ package struct HistorySource: Sendable {
         let directory = try open(scratch)
         return try directory.reading { () throws(EngineError) in
             // A replica can log a slot twice, or out of order.
-            var found: [Zxid: Write] = [:]
-            func newest() -> ArraySlice<(key: Zxid, value: Write)> { found.sorted { $0.key < $1.key }.suffix(count) }
+            var found: [Zxid: (slot: Slot, write: Write)] = [:]
+            func newest() -> ArraySlice<(key: Zxid, value: (slot: Slot, write: Write))> {
+                found.sorted { $0.key < $1.key }.suffix(count)
+            }
             var corruptSlot: Slot?
-            try CommandHistory(directory, filter, withResults: true, scratch: scratch).run { entry in
+            let history = try CommandHistory(directory, filter, withResults: true, scratch: scratch)
+            try history.run { entry in
                 switch entry {
                 case .damaged(let record): corruptSlot = record.slot
                 case .command(var command):
                     guard command.result?.error == .ok, let zxid = command.result?.zxid else { break }
                     command.operations.removeAll { !filter.wants(path: $0) }
-                    found[zxid] = convert(command, zxid)
+                    found[zxid] = convert(command, zxid).map { (command.slot, $0) }
                 }
                 if found.count / 2 > count { found = Dictionary(uniqueKeysWithValues: newest().map { ($0, $1) }) }
                 return corruptSlot == nil
             }
-            guard let corruptSlot else { return newest().map(\.value) }
+            let writes = newest().map(\.value)
+            if let slot = history.lastSlotInGaps, writes.count(where: { $0.slot > slot }) < count,
+                let gap = history.gaps.last
+            {
+                throw EngineError(.damaged, "\(gap); aviaryctl log dump lists the other writes")
+            }
+            guard let corruptSlot else { return writes.map(\.write) }
             throw EngineError(
                 .damaged, "\(path): slot \(corruptSlot.rawValue) is corrupt; aviaryctl log dump lists the other writes")
         }

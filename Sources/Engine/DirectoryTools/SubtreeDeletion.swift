@@ -28,7 +28,7 @@ package struct SubtreeDeletion: Sendable {
     /// A replica that catches up logs slots out of order, so this many commands wait to be sorted.
     private static let waitingCountMax = 100_000
 
-    /// Returns the latest runs, newest first, and the last slot that may hide a delete: it is corrupt, has no known result, or was
+    /// Returns the latest runs, newest first, and the last slot that may hide a delete: it is corrupt or missing, has no known result, or was
     /// skipped by a snapshot installation.
     package static func latest(
         _ count: Int, in directory: StoppedDirectory, at path: String, scratch: FilePath
@@ -62,7 +62,7 @@ package struct SubtreeDeletion: Sendable {
             return true
         }
         add(keeping: 0)
-        return (runs.latest(), doubtfulSlot)
+        return (runs.latest(), max(doubtfulSlot, history.lastSlotInGaps ?? .none))
     }
 
     private struct Series {

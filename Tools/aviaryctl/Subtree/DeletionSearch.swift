@@ -34,7 +34,8 @@ struct DeletionSearch {
             throw EngineError(
                 .directoryNotUsable,
                 "slot \(doubtfulSlot.rawValue) may hide a later delete, because it is corrupt, missing or without a known result; "
-                    + "repeat the command, use another server's directory, or choose a point in time with --to-zxid")
+                    + "repeat the command, give the server's dataLogDir as --log-dir, use another server's directory, "
+                    + "or choose a point in time with --to-zxid")
         }
         guard let latest = deletions.first else {
             throw ExitCode(66).printing(
