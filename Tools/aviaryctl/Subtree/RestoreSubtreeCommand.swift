@@ -14,7 +14,8 @@ struct RestoreSubtreeCommand: AsyncParsableCommand {
             Creates the missing znodes with their data, ACLs, types and sequence counters. It deletes no znode, and \
             leaves out ephemerals. The source can also be a file from "aviaryctl store dump --json".
 
-            The target is the running server that owns the source directory. For any other source, give --server.
+            The target is the running server that owns the source directory. If $AVIARY_SERVER is set, it must lead to that \
+            server's cluster. For any other source, give --server.
 
             The command is an ordinary client: ACLs and quotas apply, watches fire, and its writes are audited. It is \
             not atomic. If it is interrupted, run it again.
@@ -81,8 +82,9 @@ struct RestoreSubtreeCommand: AsyncParsableCommand {
     func run() async throws {
         do {
             var server = server
-            let owner =
-                server.namedServers == nil ? try await DirectoryServer(of: source.source, usesTLS: server.usesTLS) : nil
+            // An inherited address must not send a directory's znodes to another cluster.
+            let hasTarget = (StoppedDirectory.isThere(source.source) ? server.givenServers : server.namedServers) != nil
+            let owner = hasTarget ? nil : try await DirectoryServer(of: source.source, server)
             if let owner { server.givenServers = owner.address }
             var znodes = source.znodes
             znodes.isLossy = loss.lossy
