@@ -14,7 +14,7 @@ def test_a_peer_that_is_down_is_reported_as_unreachable(tmp_path):
         assert "peer connection refused" not in server.output
 
 
-def test_a_restored_directory_gives_the_same_remedy_for_an_intact_and_an_unreadable_log(tmp_path):
+def test_a_restored_directory_tells_an_intact_log_from_a_corrupt_and_an_unreadable_one(tmp_path):
     with Aviary(tmp_path / "old") as old, Aviary(tmp_path / "new") as new:
         aviaryctl("create", "/kept", "-s", old.start().hosts)
         assert old.stop() == 0
@@ -22,7 +22,10 @@ def test_a_restored_directory_gives_the_same_remedy_for_an_intact_and_an_unreada
         shutil.copytree(old.data / "log", new.data / "log", dirs_exist_ok=True)
         assert "already holds one; move that away" in new.refuse()
         segment = min((new.data / "log").glob("log-*"))
+        segment.write_bytes(b"\xff" * segment.stat().st_size)
+        said = new.refuse()
+        assert segment.name in said and "move that away" in said and "from a backup" not in said
         segment.unlink()
         segment.mkdir()
         said = new.refuse()
-        assert segment.name in said and "move that away" in said and "from a backup" not in said
+        assert segment.name in said and "already holds one" not in said

@@ -121,11 +121,17 @@ struct RestoreCommand: ParsableCommand {
     private func makeStore() throws(EngineError) -> PointInTimeStore {
         let target = NewDirectory(directory, logDirectory: logDirectory)
         try target.refuseContents()
-        let stopped = try StoppedDirectory.history(
-            at: source, logDirectory: sourceLogDirectory, archive: past.archive.archive,
-            scratch: target.workBeginning)
+        let stopped = try openSource(scratch: target.workBeginning)
         try stopped.requireFinalState(at: past.moment.point)
         return try past.build(stopped, in: try ScratchDirectory(target.workBeginning))
+    }
+
+    private func openSource(scratch: FilePath) throws(EngineError) -> StoppedDirectory {
+        let (log, archive) = (sourceLogDirectory, past.archive.archive)
+        if let found = try StoppedDirectory.withoutIdentity(source, logDirectory: log, archive: archive) {
+            return found
+        }
+        return try StoppedDirectory.history(at: source, logDirectory: log, archive: archive, scratch: scratch)
     }
 
     private func report(_ found: (slot: Slot, zxid: Zxid, time: WallClockTime, znodeCount: UInt64), base: RestoredBase?)

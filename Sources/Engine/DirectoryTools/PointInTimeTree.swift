@@ -210,6 +210,8 @@ package struct PointInTimeTree {
             let own = try? StoppedTree(nil, store, isScratch: false), own.checkpointSlot > .none,
             !moment.precedes(own.tree.lastZxid, own.tree.lastTime)
         else { return nil }
+        let cluster = try identity().cluster
+        try EngineError.ofStore { () throws(StoreError) in try store.claim(for: cluster) }
         onStep("copying the store")
         let progress = WorkProgress.bytes("copying the store", of: UInt64(store.usedByteCount))
         try EngineError.ofStore { () throws(StoreError) in try store.copy(to: scratch.path, afterStep: progress) }

@@ -76,15 +76,38 @@ package final class StoppedDirectory {
         return try StoppedDirectory(directory, archive: archive, isArchiveOnly: false)
     }
 
+    /// Opens a directory that has lost both identity files, if its log shows that it has no peers. Returns nil for any other
+    /// source. The result is only good for a restore, because it may have been a cluster of one.
+    package static func withoutIdentity(_ path: String, logDirectory: String?, archive: String?) throws(EngineError)
+        -> StoppedDirectory?
+    {
+        guard DataDirectory.hasLostIdentity(at: FilePath(path)) else { return nil }
+        let directory = try DataDirectory(
+            FilePath(path), logDirectory: logDirectory.map { FilePath($0) }, fileSystem: RealFileSystem(), access: .tool
+        )
+        guard let owner = try? DurableLog.owner(fileSystem: directory.fileSystem, directory: directory.logPath),
+            let members = directory.newestMembership()?.members.map(\.identity),
+            members.map(\.incarnation) == [owner.incarnation]
+        else {
+            directory.release()
+            return nil
+        }
+        let identity = DirectoryIdentity(
+            cluster: owner.clusterID, incarnation: owner.incarnation, replica: members[0].replica)
+        return try StoppedDirectory(directory, state: .founded(identity), archive: archive, isArchiveOnly: false)
+    }
+
+    /// - Parameter state: nil reads the identity file.
     private init(
-        _ directory: DataDirectory, archive: String?, isArchiveOnly: Bool
+        _ directory: DataDirectory, state: DirectoryState? = nil, archive: String?, isArchiveOnly: Bool
     ) throws(EngineError) {
         self.isArchiveOnly = isArchiveOnly
         // Reading an archive opens many files.
         if archive != nil { DescriptorLimit.raise() }
         self.directory = directory
         do throws(EngineError) {
-            guard let state = try directory.readState() else {
+            let stored = state == nil ? try directory.readState() : nil
+            guard let state = state ?? stored else {
                 throw EngineError(
                     .directoryNotUsable, "\(directory.path): not a data directory: it has no file \"identity\"")
             }
@@ -168,10 +191,7 @@ package final class StoppedDirectory {
         }
         guard !found.contains(where: { $0 == place.appending(entry: .log) || $0 == place.appending(entry: .snapshots) })
         else {
-            throw EngineError(
-                .directoryNotUsable,
-                "\(place): the data directory has lost both identity files; put one back, or restore the newest file in "
-                    + "\(place.appending(entry: .snapshots)) with aviaryctl restore")
+            throw DataDirectory.lostIdentity(at: place)
         }
         guard found.count == 1 else {
             let names = found.map(\.string).joined(separator: ", ")

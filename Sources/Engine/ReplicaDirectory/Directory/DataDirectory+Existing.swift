@@ -17,6 +17,27 @@ extension DataDirectory {
         }
     }
 
+    /// Whether the path has a store, but both identity files are missing or corrupt.
+    package static func hasLostIdentity(at path: FilePath) -> Bool {
+        let fileSystem = RealFileSystem()
+        return (try? fileSystem.exists(path.appending(entry: .store))) == true
+            && [DirectoryEntry.identity, .identityCopy].allSatisfy { entry in
+                do throws(EngineError) {
+                    return try state(from: path.appending(entry: entry), fileSystem) == nil
+                } catch {
+                    return error.kind == .damaged
+                }
+            }
+    }
+
+    package static func lostIdentity(at path: FilePath) -> EngineError {
+        EngineError(
+            .directoryNotUsable,
+            "\(path): the data directory has lost both identity files; a cluster member can rejoin with an empty directory; "
+                + "for a standalone server, run aviaryctl restore \(path) NEW_DIRECTORY, with --source-log-dir if it has a dataLogDir"
+        )
+    }
+
     /// The error for a path that is ZooKeeper's `dataDir`, or the folder `version-2` in it.
     package static func zooKeeperRefusal(of path: FilePath, _ fileSystem: any FileSystem = RealFileSystem())
         -> EngineError?
@@ -33,6 +54,7 @@ extension DataDirectory {
     package static func existing(_ path: String, logDirectory: String?) throws(EngineError) -> DataDirectory {
         let fileSystem = RealFileSystem()
         guard try exists(at: FilePath(path)) else {
+            if hasLostIdentity(at: FilePath(path)) { throw lostIdentity(at: FilePath(path)) }
             throw zooKeeperRefusal(of: FilePath(path))
                 ?? EngineError(.directoryNotUsable, "\(path): not a data directory: it has no \"identity\" file")
         }

@@ -69,7 +69,8 @@ package enum BootstrapRefusal: Error, Hashable, Sendable, CustomStringConvertibl
                 + "restore the same snapshot in the same way on every server, or on none, and start all with the same release"
         case .restoredOutsideCluster(let cluster):
             "this directory was restored from a snapshot, but cluster \(cluster.value) was bootstrapped without it; "
-                + "start with an empty directory, and the server will copy the data from its peers"
+                + "to complete the restore, stop every server that still has its old directory, and restore the snapshot "
+                + "there too; to give up the restore, start with an empty directory, and the server will copy the data from its peers"
         case .standaloneOutsideCluster(let cluster):
             "this directory holds standalone data, but the other servers already form cluster \(cluster.value); set it "
                 + "aside and start with an empty directory to copy their data, or empty their directories to use this data"

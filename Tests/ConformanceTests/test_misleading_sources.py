@@ -1,0 +1,104 @@
+"""The recovery tools, with a source or a default that looks right and is not."""
+
+import shutil
+from pathlib import Path
+
+import pytest
+
+from support.clients import kazoo
+from support.cluster import Cluster
+from support.control import aviaryctl, aviaryctl_json, znodes
+from support.server import Aviary
+
+
+def copy(source: Path, target: Path) -> Path:
+    return shutil.copytree(source, target, ignore=shutil.ignore_patterns("control"))
+
+
+def create_and_delete(server: Aviary, value: str) -> None:
+    aviaryctl("create", "/a", value, "-s", server.hosts)
+    aviaryctl("rm", "/a", "-s", server.hosts)
+
+
+def test_an_inherited_address_must_lead_to_the_cluster_of_the_directory(tmp_path):
+    with Cluster(tmp_path / "own", 3) as cluster, Aviary(tmp_path / "other") as other:
+        one, two, _ = cluster.start()
+        other.start()
+        create_and_delete(one, "secret")
+        undo = ["restore-subtree", one.data, "/a", "--undo-delete"]
+        assert "not in its cluster" in aviaryctl(*undo, wrapper=["env", f"AVIARY_SERVER={other.hosts}"], status=64)
+        aviaryctl("get", "/a", "-s", other.hosts, status=66)
+        aviaryctl(*undo, wrapper=["env", f"AVIARY_SERVER={two.hosts}"])
+        assert aviaryctl("get", "/a", "-s", two.hosts).strip() == "secret"
+        one.stop()
+        assert "--server" in aviaryctl(*undo, wrapper=["env", f"AVIARY_SERVER={other.hosts}"], status=64)
+        aviaryctl("get", "/a", "-s", other.hosts, status=66)
+
+
+def test_an_undo_does_not_take_the_last_deletion_of_a_leftover_log(server, tmp_path):
+    create_and_delete(server.start(), "old")
+    server.stop()
+    log = server.settings["dataLogDir"] = copy(server.data / "log", tmp_path / "log")
+    create_and_delete(server.start(), "new")
+    # A stop brings the data directory's durable position up to date.
+    server.stop()
+    undo = ["restore-subtree", server.start().data, "/a", "--undo-delete"]
+    assert "--log-dir" in aviaryctl(*undo, status=73)
+    aviaryctl(*undo, "--log-dir", log)
+    assert aviaryctl("get", "/a", "-s", server.hosts).strip() == "new"
+
+
+@pytest.mark.parametrize("evidence", ["peers", "outdated"])
+def test_an_old_copy_does_not_count_toward_a_majority(tmp_path, evidence):
+    with Cluster(tmp_path / "cluster", 3) as cluster:
+        one, two, three = cluster.start()
+        three.stop()
+        image = copy(three.data, tmp_path / "image")
+        cluster.start(three)
+        two.stop()
+        aviaryctl("create", "/seen-by-one", "-s", one.hosts)
+        cluster.start(two)
+        one.stop()
+        with kazoo(three) as client:
+            client.create("/only-on-two-and-three")
+        for server in (two, three):
+            server.stop()
+        if evidence == "outdated":
+            (one.data / "peers").unlink()
+            (image / "outdated").touch()
+        recover = ["recover-quorum", one.data, image, "--to"]
+        assert f"{image} does not count" in aviaryctl(*recover, tmp_path / "part", status=65)
+        assert not aviaryctl_json(*recover, tmp_path / "part", "--lossy")["complete"]
+        assert "/seen-by-one" in znodes(tmp_path / "part")
+        assert aviaryctl_json(*recover, tmp_path / "whole", two.data)["complete"]
+        assert "/only-on-two-and-three" in znodes(tmp_path / "whole")
+
+
+@pytest.mark.parametrize("lose", [Path.unlink, lambda file: file.write_text("corrupt")], ids=["deleted", "corrupt"])
+def test_a_standalone_directory_is_restored_without_its_identity_files(server, tmp_path, lose):
+    aviaryctl("create", "/in-store", "-s", server.start().hosts)
+    server.stop()
+    aviaryctl("create", "/in-log", "-s", server.start().hosts)
+    server.kill()
+    for file in list(server.data.glob("identity*")):
+        lose(file)
+    server.refuse(status=65)
+    if lose is Path.unlink:
+        assert f"aviaryctl restore {server.data}" in aviaryctl("repair", server.data, status=73)
+    with Aviary(tmp_path / "new") as new, Aviary(tmp_path / "other") as other:
+        other.start()
+        for number in range(10):
+            aviaryctl("create", f"/other-{number}", "-s", other.hosts)
+        other.stop()
+        aviaryctl("restore", server.data, new.data, "--source-log-dir", other.data / "log", status=(65, 73))
+        aviaryctl("restore", server.data, new.data)
+        assert {"in-store", "in-log"} <= set(aviaryctl("ls", "/", "-s", new.start().hosts).split())
+
+
+def test_a_member_without_identity_files_is_not_taken_for_a_standalone_server(tmp_path):
+    with Cluster(tmp_path / "cluster", 3) as cluster:
+        one, _, _ = cluster.start()
+        one.stop()
+        for file in list(one.data.glob("identity*")):
+            file.unlink()
+        assert "rejoin" in aviaryctl("restore", one.data, tmp_path / "new", status=73)
