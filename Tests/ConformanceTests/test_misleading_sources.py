@@ -31,7 +31,9 @@ def test_an_inherited_address_must_lead_to_the_cluster_of_the_directory(tmp_path
         aviaryctl(*undo, wrapper=["env", f"AVIARY_SERVER={two.hosts}"])
         assert aviaryctl("get", "/a", "-s", two.hosts).strip() == "secret"
         one.stop()
-        assert "--server" in aviaryctl(*undo, wrapper=["env", f"AVIARY_SERVER={other.hosts}"], status=64)
+        aviaryctl("snapshot", two.data, "--to", tmp_path / "backup")
+        for words in (undo, ["restore-subtree", tmp_path / "backup", "/a"]):
+            assert "--server" in aviaryctl(*words, wrapper=["env", f"AVIARY_SERVER={other.hosts}"], status=64)
         aviaryctl("get", "/a", "-s", other.hosts, status=66)
 
 
@@ -46,6 +48,20 @@ def test_an_undo_does_not_take_the_last_deletion_of_a_leftover_log(server, tmp_p
     assert "--log-dir" in aviaryctl(*undo, status=73)
     aviaryctl(*undo, "--log-dir", log)
     assert aviaryctl("get", "/a", "-s", server.hosts).strip() == "new"
+    server.kill()
+    assert "--log-dir" in aviaryctl("snapshot", server.data, "--to", tmp_path / "backup", status=65)
+    assert "--log-dir" in aviaryctl("repair", server.data, "--dry-run", status=(65, 74))
+
+
+def test_an_undo_does_not_take_the_last_deletion_of_a_server_that_is_cut_off(tmp_path):
+    with Cluster(tmp_path / "cluster", 3) as cluster, Aviary(tmp_path / "target") as target:
+        one, two, three = cluster.start()
+        create_and_delete(one, "old")
+        for server in (two, three):
+            server.stop()
+        undo = ["restore-subtree", one.data, "/a", "--undo-delete", "-s", target.start().hosts]
+        assert "cut off or behind" in aviaryctl(*undo, status=65)
+        aviaryctl("get", "/a", "-s", target.hosts, status=66)
 
 
 @pytest.mark.parametrize("evidence", ["peers", "outdated"])
@@ -72,6 +88,49 @@ def test_an_old_copy_does_not_count_toward_a_majority(tmp_path, evidence):
         assert "/seen-by-one" in znodes(tmp_path / "part")
         assert aviaryctl_json(*recover, tmp_path / "whole", two.data)["complete"]
         assert "/only-on-two-and-three" in znodes(tmp_path / "whole")
+
+
+@pytest.mark.parametrize("marker", ["outdated", "store/outvoted", "store/disputed", "store/undecided"])
+def test_a_directory_that_its_peers_have_contradicted_is_no_complete_source(tmp_path, marker):
+    with Cluster(tmp_path / "cluster", 3) as cluster:
+        one, two, three = cluster.start()
+        aviaryctl("create", "/a", "-s", one.hosts)
+        aviaryctl("snapshot", one.data)
+        for server in cluster:
+            server.stop()
+        aviaryctl("restore", one.data, tmp_path / "before")
+        (one.data / marker).touch()
+        reason = "old copy" if marker == "outdated" else "differs from a peer's"
+        assert reason in aviaryctl("restore", one.data, tmp_path / "after", status=65)
+        assert reason in aviaryctl("store", "dump", one.data, status=65)
+        assert reason in aviaryctl("snapshot", one.data, "--to", tmp_path / "backup", status=65)
+        assert "/a" in znodes(one.data, "--lossy")
+        if marker == "outdated":
+            assert reason in aviaryctl("restore-subtree", one.data, "/a", "--undo-delete", "-s", one.hosts, status=65)
+        recover = ["recover-quorum", one.data, two.data, three.data, "--to"]
+        assert aviaryctl_json(*recover, tmp_path / "from-another")["complete"]
+        for server in (two, three):
+            (server.data / marker).touch()
+        assert reason in aviaryctl(*recover, tmp_path / "from-none", status=65)
+
+
+def test_a_gap_hides_only_the_deletions_before_it(tmp_path):
+    with Cluster(tmp_path / "cluster", 3) as cluster:
+        one, two, _ = cluster.start()
+        create_and_delete(one, "old")
+        aviaryctl("create", "/lost-group", "-s", one.hosts)
+        aviaryctl("snapshot", one.data)
+        create_and_delete(one, "new")
+        one.stop()
+        segment = min((one.data / "log").glob("log-*"))
+        content = bytearray(segment.read_bytes())
+        block = content.index(b"/lost-group") // 4096 * 4096
+        content[block : block + 4096] = b"\xff" * 4096
+        segment.write_bytes(content)
+        undo = ["restore-subtree", one.data, "--undo-delete", "-s", two.hosts]
+        assert "may hide" in aviaryctl(*undo, "/lost-group", status=73)
+        aviaryctl(*undo, "/a")
+        assert aviaryctl("get", "/a", "-s", two.hosts).strip() == "new"
 
 
 @pytest.mark.parametrize("lose", [Path.unlink, lambda file: file.write_text("corrupt")], ids=["deleted", "corrupt"])

@@ -25,6 +25,13 @@ struct ZnodeSource {
         if moment == .end, isDirectory { staleMilliseconds = await Staleness.ofMember(in: path) }
     }
 
+    func addStaleness(to omissions: inout Omissions) {
+        guard let staleMilliseconds else { return }
+        omissions.add(
+            "any writes of the last \(staleMilliseconds / 1_000) s or more, in which this server was cut off or behind",
+            remedy: "use a server that has a quorum")
+    }
+
     var isDirectory: Bool {
         var status = stat()
         return stat(path, &status) == 0 && status.st_mode & S_IFMT == S_IFDIR
@@ -34,11 +41,7 @@ struct ZnodeSource {
     func open() throws(EngineError) -> StoppedTree {
         let tree = try openAvailable(awaitsAcceptedSlots: moment == .end)
         var omissions = tree.omissions(at: moment, isLossy: isLossy)
-        if let staleMilliseconds, omissions.losses.isEmpty {
-            omissions.add(
-                "any writes of the last \(staleMilliseconds / 1_000) s or more, in which this server was cut off or behind",
-                remedy: "use a server that has a quorum")
-        }
+        if omissions.losses.isEmpty { addStaleness(to: &omissions) }
         try omissions.require(accepted: isLossy)
         omissions.report()
         return tree

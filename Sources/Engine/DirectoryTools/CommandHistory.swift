@@ -58,19 +58,7 @@ package final class CommandHistory {
     package private(set) var unknownResultCount = 0
     /// Whether a selected record was corrupt.
     package private(set) var hasDamagedRecords = false
-    /// The parts of the log that are missing or unreadable, among those searched so far. Their records yield no entry.
-    package var gaps: [LogDamage] {
-        log.recovered.report.damages.filter { $0.preventsStart && !$0.isRepairableInPlace }
-            + log.skipped.sorted { $0.key < $1.key }.map(\.value)
-    }
-    /// An upper bound on the slots in `gaps`; nil if there are none.
-    var lastSlotInGaps: Slot? {
-        gaps.map { gap in
-            let name = gap.path.lastComponent?.string ?? ""
-            let next = log.segments.first { $0.path.lastComponent?.string ?? "" > name }
-            return next?.highestSlotBefore ?? log.recovered.reachedSlot
-        }.max()
-    }
+    private let lostSegments: [LogDamage]
     private let filter: Filter
     private var executes = true
     /// The number of log bytes read so far, out of a total of `byteCount`.
@@ -93,8 +81,24 @@ package final class CommandHistory {
         let store = withResults && directory.hasStore ? try? directory.openTree() : nil
         serverIDs = store.map { directory.state.serverIDs(with: &$0.tree) } ?? directory.state.serverIDs
         log = try directory.openLog(firstSlotNeeded: Slot(rawValue: .max), tolerance: .salvaging)
+        lostSegments = log.recovered.report.damages.filter(\.losesSegment)
         replay = withResults ? ResultReplay(directory, store: store, log: log, scratch: scratch) : nil
     }
+
+    /// The parts of the log that are missing or unreadable, among those searched so far. Their records yield no entry.
+    package var gaps: [LogDamage] { lostSegments + log.skipped.sorted { $0.key < $1.key }.map(\.value) }
+
+    /// An upper bound on the slots in `gaps`.
+    var lastSlotInGaps: Slot {
+        lostSegments.reduce(log.lastSkippedSlot) { bound, lost in
+            let name = lost.path.lastComponent?.string ?? ""
+            let next = log.segments.first { $0.path.lastComponent?.string ?? "" > name }
+            return max(bound, next?.highestSlotBefore ?? log.recovered.reachedSlot)
+        }
+    }
+
+    /// The last slot that this replica received in a snapshot, and not in its log.
+    var lastInstalledSlot: Slot { directory.recoveryWindow?.gaps.last?.end.slot ?? .none }
 
     /// Calls `body` with each matching entry until it returns false.
     ///

@@ -67,11 +67,13 @@ package struct HistorySource: Sendable {
                 if found.count / 2 > count { found = Dictionary(uniqueKeysWithValues: newest().map { ($0, $1) }) }
                 return corruptSlot == nil
             }
-            let writes = newest().map(\.value)
-            if let slot = history.lastSlotInGaps, writes.count(where: { $0.slot > slot }) < count,
-                let gap = history.gaps.last
-            {
-                throw EngineError(.damaged, "\(gap); aviaryctl log dump lists the other writes")
+            // An older write would pass for the predecessor of the next one.
+            let (installed, lost) = (history.lastInstalledSlot, history.lastSlotInGaps)
+            let writes = newest().map(\.value).filter { $0.slot > installed }
+            if let gap = history.gaps.last, lost > installed, writes.count(where: { $0.slot > lost }) < count {
+                throw EngineError(
+                    .damaged,
+                    "\(gap); specify the store's logDirectory if it has one; aviaryctl log dump lists the other writes")
             }
             guard let corruptSlot else { return writes.map(\.write) }
             throw EngineError(

@@ -93,6 +93,11 @@ final class OwnLog: ProposalSource {
                 proposal.removeAll()
                 return Ballot.none
             }
+            if let end = recovered.report.damages.first(where: \.isMissingEnd), case .end(let last, _) = end.part,
+                slot > last
+            {
+                throw EngineError(log: .damaged(end))
+            }
             throw EngineError(
                 .damaged, "\(directory.directory.logPath): there is no intact record for slot \(slot.rawValue)")
         }

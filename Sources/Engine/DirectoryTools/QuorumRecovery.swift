@@ -27,6 +27,8 @@ package struct QuorumRecovery {
         package var damagedSlots: [Slot] = []
         /// Whether a log was written without syncs, or lost records that cannot be identified.
         package var isLogIncomplete = false
+        /// See `StoppedDirectory.divergence`.
+        var divergence: String?
         package var written: PointInTimeSnapshot.Written
 
         package var omissions: Omissions {
@@ -36,6 +38,9 @@ package struct QuorumRecovery {
                 omissions.add(
                     "the newest writes, if only the lost servers had them\(uncounted)",
                     remedy: "add the directories of a majority of the \(voterCount) voters")
+            }
+            if let divergence {
+                omissions.add(divergence, remedy: "add the directory of a server with the agreed tree")
             }
             for slot in damagedSlots {
                 omissions.add("the newest value of slot \(slot.rawValue), which is corrupt in every remaining copy")
@@ -84,6 +89,7 @@ package struct QuorumRecovery {
                     of: start.directory, at: .end, from: start.snapshot, to: target, survivors: directories)
                 let written = try past.run(onStep: onStep) { tree throws(EngineError) in
                     report = self.report(tree)
+                    report?.divergence = start.directory.divergence
                     try report?.omissions.require(accepted: isLossy)
                 }
                 guard var report else { continue }
@@ -101,7 +107,7 @@ package struct QuorumRecovery {
     }
 
     /// Returns the stores and snapshots of all surviving replicas, each of which could be the starting point for
-    /// replaying the logs. The newest comes first, because it needs the fewest log records.
+    /// replaying the logs. The newest comes first, because it needs the fewest log records. Divergent trees come last.
     private func starts(_ onStep: (String) -> Void) -> [(directory: StoppedDirectory, snapshot: FilePath?, slot: Slot)]
     {
         var found: [(directory: StoppedDirectory, snapshot: FilePath?, slot: Slot)] = []
@@ -117,7 +123,8 @@ package struct QuorumRecovery {
             for slot in (try? snapshots.slots()) ?? [] { found.append((directory, snapshots.path(of: slot), slot)) }
         }
         // At the same slot, prefer a store, because it needs no unpacking.
-        return found.sorted { $0.slot != $1.slot ? $0.slot > $1.slot : $0.snapshot == nil && $1.snapshot != nil }
+        found.sort { $0.slot != $1.slot ? $0.slot > $1.slot : $0.snapshot == nil && $1.snapshot != nil }
+        return found.filter { $0.directory.divergence == nil } + found.filter { $0.directory.divergence != nil }
     }
 
     private func report(_ tree: StoppedTree) -> Report {

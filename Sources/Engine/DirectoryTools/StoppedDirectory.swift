@@ -34,6 +34,13 @@ package final class StoppedDirectory {
     /// The source's path, for messages.
     package var name: FilePath { isArchiveOnly ? archive ?? directory.path : directory.path }
 
+    /// An omission if the server has found that its tree differs from a peer's. Its snapshots may differ too.
+    var divergence: String? {
+        DirectoryMarker.ofStore.first { $0.isRecorded(in: directory) }.map {
+            "a tree that the cluster agrees on, because that of \(name) differs from a peer's, and is \($0.rawValue)"
+        }
+    }
+
     /// The snapshots in the directory and in its archive.
     package var snapshots: [(slot: Slot, path: FilePath)] {
         [directory.snapshotPath, archive].compactMap(\.self).flatMap { place in
@@ -82,9 +89,7 @@ package final class StoppedDirectory {
         -> StoppedDirectory?
     {
         guard DataDirectory.hasLostIdentity(at: FilePath(path)) else { return nil }
-        let directory = try DataDirectory(
-            FilePath(path), logDirectory: logDirectory.map { FilePath($0) }, fileSystem: RealFileSystem(), access: .tool
-        )
+        let directory = try DataDirectory.forTool(path, logDirectory: logDirectory)
         guard let owner = try? DurableLog.owner(fileSystem: directory.fileSystem, directory: directory.logPath),
             let members = directory.newestMembership()?.members.map(\.identity),
             members.map(\.incarnation) == [owner.incarnation]
@@ -210,6 +215,11 @@ package final class StoppedDirectory {
     /// Whether the path is a data directory.
     package static func isThere(_ path: String) -> Bool {
         (try? DataDirectory.exists(at: FilePath(path))) ?? false
+    }
+
+    /// Whether a server has refused the directory, because a peer has seen it sync more than it holds.
+    package static func isOldCopy(_ path: String) -> Bool {
+        DirectoryMarker.outdated.isRecorded(in: FilePath(path), RealFileSystem())
     }
 
     /// Whether the directory has a log. It has none before its first start.

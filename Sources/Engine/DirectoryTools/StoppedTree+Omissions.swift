@@ -1,4 +1,5 @@
 internal import CoreTypes
+internal import ReplicaDirectory
 internal import ZnodeTree
 
 extension StoppedTree {
@@ -20,6 +21,9 @@ extension StoppedTree {
         } else if mayBeCut {
             omissions.add("\(later): the end of the log is corrupt, or was written without syncs")
         }
+        // `QuorumRecovery` weighs the markers of all its directories.
+        let own = source is OwnLog ? directory : nil
+        if let divergence = own?.divergence { omissions.add(divergence, remedy: "use another server") }
         guard moment == .end else { return omissions }
         let remedy =
             "use a running server of the cluster, or merge the servers' directories with aviaryctl recover-quorum"
@@ -29,7 +33,9 @@ extension StoppedTree {
                 ? "slot \(lastSlot.next.rawValue)" : "slots \(lastSlot.next.rawValue) to \(lastSlot.rawValue + count)"
             return "the writes in \(slots), which this server accepted but does not know to be committed"
         }
-        if isStuck {
+        if let own, DirectoryMarker.outdated.isRecorded(in: own.directory) {
+            omissions.add("\(later), because this directory is an old copy", remedy: remedy)
+        } else if isStuck {
             omissions.add("\(later), because slot \(slotToRead.rawValue) is corrupt on this server", remedy: remedy)
         } else if let awaited = directory?.awaitedSlot, awaited > lastSlot {
             omissions.add(undecided(awaited.rawValue - lastSlot.rawValue), remedy: "use a server that has a quorum")

@@ -39,7 +39,7 @@ package struct SubtreeDeletion: Sendable {
         let history = try CommandHistory(directory, filter, withResults: true, scratch: scratch)
         var runs = Runs(keptCount: count)
         var waiting: [LoggedCommand] = []
-        var doubtfulSlot = directory.recoveryWindow?.gaps.last?.end.slot ?? .none
+        var doubtfulSlot = history.lastInstalledSlot
         var ephemerals = EphemeralTraffic()
         var sortedThrough = Slot.none
         func add(keeping count: Int) {
@@ -62,7 +62,7 @@ package struct SubtreeDeletion: Sendable {
             return true
         }
         add(keeping: 0)
-        return (runs.latest(), max(doubtfulSlot, history.lastSlotInGaps ?? .none))
+        return (runs.latest(), max(doubtfulSlot, history.lastSlotInGaps))
     }
 
     private struct Series {

@@ -66,7 +66,7 @@ final class SurvivorLogs: ProposalSource {
             let report = log.recovered.report
             // A store that is ahead of its log means that the newest segments are missing.
             let stored = (try? ZnodeStore.checkpointSlot(in: directory.directory.storePath)) ?? .none
-            let lacksSegment = report.damages.contains { $0.preventsStart && !$0.isRepairableInPlace }
+            let lacksSegment = report.damages.contains(where: \.losesSegment)
             if stored > log.recovered.reachedSlot || lacksSegment { doubts.isLogIncomplete = true }
             if log.recovered.mayMissRecords || report.wasUnsafeNoSync || report.cut?.mayHaveBeenAcknowledged == true {
                 doubts.isLogIncomplete = true

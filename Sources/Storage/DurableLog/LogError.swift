@@ -44,6 +44,10 @@ package enum LogError: Error, Equatable, Sendable, CustomStringConvertible {
         case .newerVersion(let path, let version):
             return "transaction log: \(path) has format version \(version), but this binary reads only up to "
                 + "\(Layout.version); use the version that wrote it"
+        case .damaged(let damage) where damage.isMissingEnd:
+            return
+                "transaction log: \(damage); if this is a leftover copy, specify the log's own directory (dataLogDir, "
+                + "--log-dir or logDirectory); otherwise " + Self.replacementRemedy
         case .damaged(let damage):
             return "transaction log: \(damage); " + Self.replacementRemedy
         case .missingSegment(let path):
@@ -130,6 +134,9 @@ package struct LogDamage: Hashable, Sendable, CustomStringConvertible {
 
     /// Whether `DurableLog.restoreHeaders` repairs it. No record is affected.
     package var isRepairableInPlace: Bool { part == .oneSegmentHeader || part == .unusedSpace }
+
+    /// Whether a segment is missing or unusable, so that its records cannot even be listed.
+    package var losesSegment: Bool { preventsStart && !isRepairableInPlace }
 
     package var description: String {
         "\(path), offset \(offset): \(partDescription)\(wasDurable && !isTorn ? " (this data had been synced)" : "")"

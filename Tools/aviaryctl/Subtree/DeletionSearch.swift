@@ -7,7 +7,7 @@ import ToolOutput
 
 /// Finds the point in time before a subtree's latest deletion, for `restore-subtree --undo-delete`.
 struct DeletionSearch {
-    let source: ZnodeSource
+    var source: ZnodeSource
     let path: String
     let json: Bool
     var isRunning = false
@@ -17,12 +17,13 @@ struct DeletionSearch {
     private static let retryCount = 4
 
     /// Prints what it has found.
-    mutating func run() throws -> PointInTime {
+    mutating func run() async throws -> PointInTime {
         guard source.isDirectory else {
             throw EngineError(
                 .directoryNotUsable, "\(source.path) has no history; --undo-delete needs a data directory or an archive"
             )
         }
+        try await requireCurrentHistory()
         var (deletions, doubtfulSlot) = try search()
         // A running server records the results of its latest writes within a moment.
         for _ in 0..<Self.retryCount where doubtfulSlot != nil && isRunning {
@@ -39,7 +40,8 @@ struct DeletionSearch {
         }
         guard let latest = deletions.first else {
             throw ExitCode(66).printing(
-                "the history has no successful delete in \(shown(path.utf8)); check the path, or give an archive with --archive"
+                "the history has no successful delete in \(shown(path.utf8)); check the path, give an archive with --archive, "
+                    + "or use another server's directory"
             )
         }
         guard latest.seriesStart.zxidBefore == latest.zxidBefore else {
@@ -63,6 +65,18 @@ struct DeletionSearch {
         }
         for earlier in deletions.dropFirst() { printError("not undoing the earlier \(line(earlier))") }
         return .zxid(latest.zxidBefore)
+    }
+
+    /// The last deletion of a server that is behind its cluster may not be the latest one.
+    private mutating func requireCurrentHistory() async throws {
+        await source.awaitCurrentState()
+        var omissions = Omissions()
+        source.addStaleness(to: &omissions)
+        if StoppedDirectory.isOldCopy(source.path) {
+            omissions.add("any later deletion, because \(source.path) is an old copy", remedy: "use another server")
+        }
+        try omissions.require(accepted: source.isLossy)
+        omissions.report()
     }
 
     /// - Returns: also a slot that may hide a later deletion.

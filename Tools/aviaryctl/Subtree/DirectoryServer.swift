@@ -9,7 +9,7 @@ struct DirectoryServer {
     /// The address of its client port, or those in `AVIARY_SERVER`, which the inherited login and certificates are for.
     let address: String
 
-    /// How long another member's new session may take to reach the owner, in tenths of a second.
+    /// A session that another member has opened reaches the owner a moment later.
     private static let retryCount = 20
 
     init(of directory: String, _ server: ServerOptions) async throws {
@@ -30,7 +30,7 @@ struct DirectoryServer {
             try await Task.sleep(for: .milliseconds(100))
         }
         throw ValidationError(
-            "the server at \(address) does not own \(directory), and is not in its cluster; unset any AVIARY_SERVER, "
+            "the server at \(address) does not own \(directory), and is not in its cluster, or the owner is lagging; unset any AVIARY_SERVER, "
                 + "or name the target with --server")
     }
 }

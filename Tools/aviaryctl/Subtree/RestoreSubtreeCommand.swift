@@ -82,14 +82,12 @@ struct RestoreSubtreeCommand: AsyncParsableCommand {
     func run() async throws {
         do {
             var server = server
-            // An inherited address must not send a directory's znodes to another cluster.
-            let hasTarget = (StoppedDirectory.isThere(source.source) ? server.givenServers : server.namedServers) != nil
-            let owner = hasTarget ? nil : try await DirectoryServer(of: source.source, server)
+            let owner = server.givenServers == nil ? try await DirectoryServer(of: source.source, server) : nil
             if let owner { server.givenServers = owner.address }
             var znodes = source.znodes
             znodes.isLossy = loss.lossy
             var search = DeletionSearch(source: znodes, path: path, json: json)
-            if undoDelete { znodes.moment = try search.run() }
+            if undoDelete { znodes.moment = try await search.run() }
             let saved = try SavedSubtree(znodes, at: path, into: into ?? path)
             try await server.run(requestByteCountMax: Limits.frameByteCountCeiling) { client in
                 try await owner?.requireSession(of: client)

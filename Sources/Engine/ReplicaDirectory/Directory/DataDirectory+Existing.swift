@@ -34,7 +34,8 @@ extension DataDirectory {
         EngineError(
             .directoryNotUsable,
             "\(path): the data directory has lost both identity files; a cluster member can rejoin with an empty directory; "
-                + "for a standalone server, run aviaryctl restore \(path) NEW_DIRECTORY, with --source-log-dir if it has a dataLogDir"
+                + "for a standalone server, run aviaryctl restore \(path) NEW_DIRECTORY, with --source-log-dir if it has a dataLogDir; "
+                + "if its store or log is lost too, restore a backup, or the newest file in \(path.appending(entry: .snapshots))"
         )
     }
 
@@ -52,12 +53,17 @@ extension DataDirectory {
 
     /// Locks an existing data directory for an offline tool.
     package static func existing(_ path: String, logDirectory: String?) throws(EngineError) -> DataDirectory {
-        let fileSystem = RealFileSystem()
         guard try exists(at: FilePath(path)) else {
             if hasLostIdentity(at: FilePath(path)) { throw lostIdentity(at: FilePath(path)) }
             throw zooKeeperRefusal(of: FilePath(path))
                 ?? EngineError(.directoryNotUsable, "\(path): not a data directory: it has no \"identity\" file")
         }
+        return try forTool(path, logDirectory: logDirectory)
+    }
+
+    /// Like `existing`, but needs no identity file.
+    package static func forTool(_ path: String, logDirectory: String?) throws(EngineError) -> DataDirectory {
+        let fileSystem = RealFileSystem()
         do throws(StoreError) { try ZnodeStore.checkLibrary(for: FilePath(path)) } catch {
             throw EngineError(store: error)
         }

@@ -44,6 +44,8 @@ package final class StoppedLog {
     package let hasMore: Bool
     /// The first group of each segment that `forEachRecord` could not read.
     package private(set) var skipped: [Int: LogDamage] = [:]
+    /// An upper bound on the slots that `forEachRecord` could not read.
+    package private(set) var lastSkippedSlot = Slot.none
     private let shared: LogShared
     private let files: [LiveSegment]
     /// The number of the last group, plus one.
@@ -105,6 +107,9 @@ package final class StoppedLog {
         // segment reuses their numbers. So visit only the groups numbered below the next segment's first group.
         let end = files.dropFirst(segment + 1).lazy.compactMap(\.firstGroup).first ?? endGroup
         skipped[segment] = try firstLoss(in: scan, of: segment, before: end)
+        if skipped[segment] != nil {
+            lastSkippedSlot = max(lastSkippedSlot, lostSlotBound(in: scan, of: segment, before: end))
+        }
         let window = SegmentWindow(live.file, byteCount: live.header.segmentByteCount)
         for group in scan.groups where group.header.ordinal < end {
             let count = group.header.byteCount
@@ -121,6 +126,17 @@ package final class StoppedLog {
             }
         }
         return true
+    }
+
+    /// The highest slot at the first group of the segment's intact end, or at the segment's end if that is not intact.
+    private func lostSlotBound(in scan: SegmentScan, of segment: Int, before end: UInt64) -> Slot {
+        var bound = segment + 1 < segments.count ? segments[segment + 1].highestSlotBefore : recovered.reachedSlot
+        var next = end
+        for group in scan.groups.reversed() where group.header.ordinal < end {
+            guard group.header.ordinal + 1 == next, group.isTableIntact else { break }
+            (bound, next) = (group.header.highestSlot, group.header.ordinal)
+        }
+        return bound
     }
 
     /// The first group of a segment that is missing, or has lost its record table.
