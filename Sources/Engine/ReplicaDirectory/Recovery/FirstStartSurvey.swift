@@ -118,7 +118,7 @@ package struct FirstStartSurveyor {
             .damaged,
             "\(path): the file \"identity\" is missing, but \(directory) holds the log of a replica of cluster "
                 + "\(log.identity.clusterID.value), up to slot \(log.highestSlot.rawValue); if the log is another "
-                + "server's, use another directory; if it belongs here, run aviaryctl repair, "
+                + "server's, use another directory; if it belongs here, run aviaryctl repair or restore a backup, "
                 + "or, if other servers have the data, move the log away")
     }
 
