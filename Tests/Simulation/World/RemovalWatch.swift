@@ -52,8 +52,10 @@ struct RemovalWatch {
         removals.removeAll { $0.identity.replica == peer.replica && $0.identity != peer }
     }
 
-    func forbids(_ slot: Slot, to receiver: ReplicaIdentity) -> Bool {
+    /// A slot that is applied in steps can list a server again before `applied` is called.
+    func forbids(_ slot: Slot, to receiver: ReplicaIdentity, in engine: ReplicaEngine?) -> Bool {
         removals.contains { $0.identity == receiver && slot > $0.lastSlot ?? slot }
+            && engine?.listedServers?[receiver.replica] == nil
     }
 }
 

@@ -140,7 +140,7 @@ extension World {
         _ receiver: ReplicaID, toGet slot: Slot, _ value: ValueDescriptor, from sender: SimulatedReplica
     ) {
         guard options.isChanging, value.kind != .noOp, let link = sender.transport?[receiver],
-            sender.removals.forbids(slot, to: link.identity)
+            sender.removals.forbids(slot, to: link.identity, in: sender.engine)
         else { return }
         fail(
             .safety,
