@@ -127,7 +127,8 @@ struct RestoreCommand: ParsableCommand {
     }
 
     private func openSource(scratch: FilePath) throws(EngineError) -> StoppedDirectory {
-        let (log, archive) = (sourceLogDirectory, past.archive.archive)
+        let log = sourceLogDirectory
+        let archive = past.archive.archive
         if let found = try StoppedDirectory.withoutIdentity(source, logDirectory: log, archive: archive) {
             return found
         }

@@ -68,7 +68,8 @@ package struct HistorySource: Sendable {
                 return corruptSlot == nil
             }
             // An older write would pass for the predecessor of the next one.
-            let (installed, lost) = (history.lastInstalledSlot, history.lastSlotInGaps)
+            let installed = history.lastInstalledSlot
+            let lost = history.lastSlotInGaps
             let writes = newest().map(\.value).filter { $0.slot > installed }
             if let gap = history.gaps.last, lost > installed, writes.count(where: { $0.slot > lost }) < count {
                 throw EngineError(

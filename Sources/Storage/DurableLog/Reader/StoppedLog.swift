@@ -134,7 +134,8 @@ package final class StoppedLog {
         var next = end
         for group in scan.groups.reversed() where group.header.ordinal < end {
             guard group.header.ordinal + 1 == next, group.isTableIntact else { break }
-            (bound, next) = (group.header.highestSlot, group.header.ordinal)
+            bound = group.header.highestSlot
+            next = group.header.ordinal
         }
         return bound
     }
