@@ -57,7 +57,9 @@ struct KeyQueryTests {
             String(repeating: "鳥", count: 330),
         ]
         func key() -> String { prefixes[Int(random.next() % 4)] + "\(random.next() % 900)" }
-        try await deployment.run { store, _ in
+        var options = StoreOptions()
+        options.viewLifetimeMilliseconds = 3_600_000
+        try await deployment.run(options: options) { store, _ in
             var model: Set<String> = []
             var views: [(view: ReadView, keys: [String])] = []
             for round in 0..<12 {

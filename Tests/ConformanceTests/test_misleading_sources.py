@@ -161,3 +161,50 @@ def test_a_member_without_identity_files_is_not_taken_for_a_standalone_server(tm
         for file in list(one.data.glob("identity*")):
             file.unlink()
         assert "rejoin" in aviaryctl("restore", one.data, tmp_path / "new", status=73)
+
+
+def test_a_member_that_cannot_confirm_its_state_is_no_complete_source(tmp_path):
+    """Without its control socket, a server looks like an embedded replica."""
+    with Cluster(tmp_path / "cluster", 3) as cluster, Aviary(tmp_path / "standalone") as standalone:
+        one, _, _ = cluster.start()
+        for server in (one, standalone.start()):
+            create_and_delete(server, "old")
+            aviaryctl("create", "/b", "-s", server.hosts)
+            shutil.rmtree(server.data / "control")
+        backup = tmp_path / "backup"
+        assert "opensControlSocket" in aviaryctl("snapshot", one.data, "--to", backup, status=69)
+        assert not backup.exists()
+        aviaryctl("snapshot", one.data, "--to", backup, "--allow-stale")
+        assert "/b" in znodes(backup)
+        restore = ["restore-subtree", one.data, "-s", standalone.hosts]
+        for words in (["store", "dump", one.data], [*restore, "/a", "--undo-delete"], [*restore, "/b", "--into", "/c"]):
+            assert "opensControlSocket" in aviaryctl(*words, status=65)
+            assert "LOST" in aviaryctl(*words, "--lossy")
+        aviaryctl("snapshot", standalone.data, "--to", tmp_path / "standalone-backup")
+        assert "/b" in aviaryctl("store", "dump", standalone.data)
+
+
+def test_zookeeper_files_without_a_list_of_voters_need_the_configuration(server, tmp_path):
+    """An export has no such list, like the files of ZooKeeper 3.4."""
+    aviaryctl("create", "/a", "-s", server.start().hosts)
+    server.stop()
+    sources = [tmp_path / f"zk{number}" for number in range(1, 5)]
+    for number, source in enumerate(sources, 1):
+        aviaryctl("export-zookeeper", server.data, source)
+        (source / "myid").write_text(f"{number}\n")
+        for name in ("currentEpoch", "acceptedEpoch"):
+            (source / "version-2" / name).write_text("1")
+    lines = [f"server.{number}=zk{number}.invalid:2888:3888" for number in range(1, 7)]
+    lines[3] += ":observer"
+    (tmp_path / "zoo.cfg").write_text("\n".join(["dataDir=/absent", "clientPort=2181", *lines]))
+    (tmp_path / "standalone.cfg").write_text("dataDir=/absent\nclientPort=2181\n")
+
+    def run(chosen: list[Path], *options: str, status: int = 0) -> str:
+        logs = [word for source in chosen for word in ("--zookeeper-log-dir", source)]
+        return aviaryctl("import-zookeeper", *chosen, "new", *logs, *options, cwd=tmp_path, status=status)
+
+    assert "--voters-from" in run(sources[:2], status=65)
+    assert "from 2 of 5 voters" in run(sources[1:], "--voters-from", "zoo.cfg", status=65)
+    assert "standalone" in run(sources[:3], "--voters-from", "standalone.cfg", status=73)
+    run(sources[:3], "--voters-from", "zoo.cfg")
+    assert "/a" in znodes(tmp_path / "new")

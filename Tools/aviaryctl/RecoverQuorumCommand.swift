@@ -39,6 +39,9 @@ struct RecoverQuorumCommand: ParsableCommand {
 
     func validate() throws {
         if target == "-" { throw ValidationError("--to must be a file, because the report goes to standard output") }
+        guard Set(directories.map(resolvedPath)).count == directories.count else {
+            throw ValidationError("give each data directory once")
+        }
         guard logDirectories.isEmpty || logDirectories.count == directories.count else {
             throw ValidationError("--log-dir: give one for each of the \(directories.count) directories, or none")
         }

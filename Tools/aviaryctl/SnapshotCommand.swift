@@ -53,7 +53,7 @@ struct CreateSnapshot: AsyncParsableCommand {
             "Where to write the snapshot: a file, a pipe, or - for standard output. An earlier backup of the same cluster is replaced."
     )
     var path: String?
-    @Flag(help: "Accept a server that is cut off from its cluster or behind it.")
+    @Flag(help: "Accept a server that is cut off from its cluster, is behind it, or does not respond.")
     var allowStale = false
     @OptionGroup var past: PointInTimeOptions
     @Flag(help: "Print one JSON object: file, slot, zxid, bytes.")
@@ -113,7 +113,7 @@ struct CreateSnapshot: AsyncParsableCommand {
             status = try await readStatus(link)
         } catch {
             guard past.isGiven || access(directory, F_OK) == 0 else { throw error }
-            return try await build(target, from: directory, warnsIfRunning: !allowStale)
+            return try await build(target, from: directory, refusesRunningMember: !allowStale)
         }
         if !allowStale, status["server_state"] != "standalone" { try await waitUntilCurrent(link) }
         if past.isGiven { return try await build(target, from: directory) }
@@ -176,9 +176,10 @@ struct CreateSnapshot: AsyncParsableCommand {
     /// - Parameters:
     ///   - slot: the last slot that the running server has applied.
     ///   - logDirectory: the running server's `dataLogDir`.
+    ///   - refusesRunningMember: set if no server has confirmed that the directory is current.
     private func build(
         _ target: BackupTarget, from directory: String, through slot: Slot = .none, logDirectory: String? = nil,
-        warnsIfRunning: Bool = false
+        refusesRunningMember: Bool = false
     ) async throws {
         let scratch = target.isStream ? try ScratchDirectory(ScratchOptions.defaultPrefix) : nil
         defer { withExtendedLifetime(scratch) {} }
@@ -189,8 +190,10 @@ struct CreateSnapshot: AsyncParsableCommand {
             let source = try StoppedDirectory.history(
                 at: directory, logDirectory: self.logDirectory ?? logDirectory, archive: past.archive.archive,
                 scratch: FilePath("\(file).scratch"))
-            if warnsIfRunning, source.isRunning, !source.isSoleVoter {
-                printError("warning: the backup may be stale: \(directory) is in use, but no server responds there")
+            if refusesRunningMember, source.isRunningMember {
+                throw ExitCode.unavailable.printing(
+                    "refusing a backup that may be stale: the member that uses \(directory) does not respond there, and "
+                        + "may be behind its cluster; \(Staleness.remedyOfSilence), or pass --allow-stale")
             }
             written = try past.write(source, to: file, through: slot)
         }

@@ -1,4 +1,5 @@
 import ControlSocket
+import DirectoryTools
 
 /// Finds out whether a running server has every write that its cluster has acknowledged so far.
 enum Staleness {
@@ -18,12 +19,23 @@ enum Staleness {
         }
     }
 
-    /// The same for the member of a cluster that runs in a directory; nil if none responds there.
-    static func ofMember(in directory: String) async -> Int? {
-        func status() async throws -> ControlMessage {
-            try await ServerLink.local(directory).send(ControlMessage(("command", "status")))
+    /// How to reach a member that does not respond in its directory.
+    static let remedyOfSilence = "use a member that responds, such as an embedded replica with opensControlSocket"
+
+    /// What the newest state of the member that runs in a directory may lack.
+    static func ofMember(in directory: String) async -> Omissions {
+        var omissions = Omissions()
+        let status = { try await ServerLink.local(directory).send(ControlMessage(("command", "status"))) }
+        do {
+            guard let age = try await lasting(status: status) else { return omissions }
+            omissions.add(
+                "any writes of the last \(age / 1_000) s or more, in which this server was cut off or behind",
+                remedy: "use a server that has a quorum")
+        } catch {
+            omissions.add(
+                "any writes that only other members have, because the one that uses \(directory) does not respond there",
+                remedy: remedyOfSilence)
         }
-        guard let first = try? await status(), first["server_state"] != "standalone" else { return nil }
-        return try? await lasting(status: status)
+        return omissions
     }
 }

@@ -17,19 +17,17 @@ struct ZnodeSource {
     var mustBeFinal = false
     /// Whether the operator accepts a tree that may lack acknowledged writes.
     var isLossy = false
-    /// For how long the directory's running server has been stale, if `awaitCurrentState` has found that.
-    var staleMilliseconds: Int?
+    /// What the directory's running member may lack, if `awaitCurrentState` has found that.
+    var staleness = Omissions()
 
     /// Waits until a running member of a cluster has every acknowledged write, if its newest state is wanted.
     mutating func awaitCurrentState() async {
-        if moment == .end, isDirectory { staleMilliseconds = await Staleness.ofMember(in: path) }
+        guard moment == .end, StoppedDirectory.isThere(path), (try? history())?.isRunningMember == true else { return }
+        staleness = await Staleness.ofMember(in: path)
     }
 
-    func addStaleness(to omissions: inout Omissions) {
-        guard let staleMilliseconds else { return }
-        omissions.add(
-            "any writes of the last \(staleMilliseconds / 1_000) s or more, in which this server was cut off or behind",
-            remedy: "use a server that has a quorum")
+    func history() throws(EngineError) -> StoppedDirectory {
+        try StoppedDirectory.history(at: path, logDirectory: logDirectory, archive: archive, scratch: scratch.prefix)
     }
 
     var isDirectory: Bool {
@@ -41,7 +39,7 @@ struct ZnodeSource {
     func open() throws(EngineError) -> StoppedTree {
         let tree = try openAvailable(awaitsAcceptedSlots: moment == .end)
         var omissions = tree.omissions(at: moment, isLossy: isLossy)
-        if omissions.losses.isEmpty { addStaleness(to: &omissions) }
+        if omissions.losses.isEmpty, !staleness.losses.isEmpty { omissions = staleness }
         try omissions.require(accepted: isLossy)
         omissions.report()
         return tree
@@ -59,8 +57,7 @@ struct ZnodeSource {
     /// Like `open`, but a stopped server's tree may lack the writes that only its peers can confirm or supply.
     func openAvailable(awaitsAcceptedSlots: Bool = false) throws(EngineError) -> StoppedTree {
         guard isDirectory else { return try openSnapshot() }
-        let directory = try StoppedDirectory.history(
-            at: path, logDirectory: logDirectory, archive: archive, scratch: scratch.prefix)
+        let directory = try history()
         if mustBeFinal { try directory.requireFinalState(at: moment) }
         if awaitsAcceptedSlots { try directory.awaitAcceptedSlots() }
         if directory.hasStore, moment == .end, !isLossy || !directory.isSoleVoter {

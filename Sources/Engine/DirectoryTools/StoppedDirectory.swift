@@ -29,6 +29,8 @@ package final class StoppedDirectory {
 
     /// Whether a server is using the directory. Only its snapshots and its log can then be read.
     package var isRunning: Bool { directory.access == .unlocked }
+    /// Whether a member of a cluster is using the directory. Only that member can tell whether it is behind.
+    package var isRunningMember: Bool { isRunning && hasLog && !isSoleVoter }
     /// Whether the directory's own store can be read.
     package var hasStore: Bool { !isRunning && !isArchiveOnly }
     /// The source's path, for messages.
@@ -349,7 +351,7 @@ package final class StoppedDirectory {
 
     /// Gives a running member five seconds to record that the slots in its log are chosen. They may have been acknowledged.
     package func awaitAcceptedSlots() throws(EngineError) {
-        guard isRunning, hasLog, !isSoleVoter else { return }
+        guard isRunningMember else { return }
         func scan() throws(EngineError) -> RecoveredLog {
             try openLog(firstSlotNeeded: Slot(rawValue: .max), tolerance: .salvaging).recovered
         }

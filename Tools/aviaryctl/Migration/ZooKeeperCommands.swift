@@ -51,6 +51,10 @@ struct ImportZooKeeperCommand: AsyncParsableCommand {
     @Option(help: "With --follow: disconnect while this many MiB of transactions wait in memory.")
     var maxLagMegabytes = 256
     @OptionGroup var zooKeeper: ZooKeeperOptions
+    @Option(
+        name: .customLong("voters-from"),
+        help: "ZooKeeper's zoo.cfg, to check that the directories are a quorum. The files of ZooKeeper 3.4 need it.")
+    var voterSource: String?
     /// For `aviaryctl migrate`: print no status, and end when standard input closes.
     @Flag(help: .private) var supervised = false
     @Flag(help: "Copy from running servers as a client, without sessions.")
@@ -106,6 +110,9 @@ struct ImportZooKeeperCommand: AsyncParsableCommand {
         guard (1...65_536).contains(maxLagMegabytes) else {
             throw ValidationError("--max-lag-megabytes must be from 1 to 65536")
         }
+        if voterSource != nil, live || follow {
+            throw ValidationError("--voters-from is for an offline import, without --live and --follow")
+        }
         if typeSource != nil, !live {
             throw ValidationError("--types-from needs --live; an import of ZooKeeper's files always keeps the types")
         }
@@ -114,20 +121,28 @@ struct ImportZooKeeperCommand: AsyncParsableCommand {
     func run() async throws {
         if live { return try await copyLive() }
         if follow { return try await exitingOnMigrationError { try await keepCurrent() } }
+        var quorum: ZooKeeperQuorum?
+        try await exitingOnMigrationError { quorum = try voterSource.map(configuredQuorum) }
         try exitingOnEngineError {
             let sources = paths.dropLast().enumerated().map { index, path in
                 ZooKeeperDirectory(path, logSource: logSources.isEmpty ? nil : logSources[index])
             }
             var files = ZooKeeperImport(sources, scratch: scratch.path)
             files.isLossy = lossy
+            files.configuredQuorum = quorum
             let report = try files.run(into: NewDirectory(directory, logDirectory: logDirectory)) { printError($0) }
             report.omissions.report()
             if json { print(jsonObject(members(report))) } else { lines(report).forEach { print($0) } }
-            for warning in report.warnings { printError("warning: \(warning)") }
             if report.digest == .differs {
                 throw EngineError(.damaged, "the imported tree does not match ZooKeeper's digest; do not use it")
             }
         }
+    }
+
+    private func configuredQuorum(in path: String) throws -> ZooKeeperQuorum {
+        if let quorum = try ZooKeeperSource(path, zooKeeper).quorum { return quorum }
+        throw EngineError(
+            .misconfigured, "--voters-from: \(path) describes a standalone server; specify the ensemble's zoo.cfg")
     }
 
     private func keepCurrent() async throws {
@@ -244,7 +259,7 @@ struct ImportZooKeeperCommand: AsyncParsableCommand {
             ("last_zxid", .number(report.lastZxid.rawValue)), ("last_write_ms", .signed(report.lastTime.rawValue)),
             ("digest", .text(report.digest.rawValue)), ("base", .text(report.base?.text ?? "")),
             ("first_zxid", report.base.map { .number($0.zxid.next.rawValue) } ?? .none),
-            ("source", .text(report.source)), ("warnings", .list(report.warnings.map { .text($0) })),
+            ("source", .text(report.source)),
             ("lost", .list(report.omissions.losses.map { .text($0) })),
         ]
     }

@@ -70,8 +70,7 @@ struct DeletionSearch {
     /// The last deletion of a server that is behind its cluster may not be the latest one.
     private mutating func requireCurrentHistory() async throws {
         await source.awaitCurrentState()
-        var omissions = Omissions()
-        source.addStaleness(to: &omissions)
+        var omissions = source.staleness
         if StoppedDirectory.isOldCopy(source.path) {
             omissions.add("any later deletion, because \(source.path) is an old copy", remedy: "use another server")
         }
@@ -81,8 +80,7 @@ struct DeletionSearch {
 
     /// - Returns: also a slot that may hide a later deletion.
     private mutating func search() throws(EngineError) -> ([SubtreeDeletion], Slot?) {
-        let directory = try StoppedDirectory.history(
-            at: source.path, logDirectory: source.logDirectory, archive: source.archive, scratch: source.scratch.prefix)
+        let directory = try source.history()
         isRunning = directory.isRunning
         let (deletions, slot) = try SubtreeDeletion.latest(
             1 + Self.earlierCount, in: directory, at: path, scratch: source.scratch.prefix)

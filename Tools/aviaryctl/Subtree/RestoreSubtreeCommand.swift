@@ -88,6 +88,7 @@ struct RestoreSubtreeCommand: AsyncParsableCommand {
             znodes.isLossy = loss.lossy
             var search = DeletionSearch(source: znodes, path: path, json: json)
             if undoDelete { znodes.moment = try await search.run() }
+            await znodes.awaitCurrentState()
             let saved = try SavedSubtree(znodes, at: path, into: into ?? path)
             try await server.run(requestByteCountMax: Limits.frameByteCountCeiling) { client in
                 try await owner?.requireSession(of: client)

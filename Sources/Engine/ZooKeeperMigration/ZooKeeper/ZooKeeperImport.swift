@@ -26,12 +26,13 @@ package struct ZooKeeperImport {
         package var ephemeralCount = 0
         package var digest = ZooKeeperDigest.Verdict.none
         package var base: RestoredBase?
-        package var warnings: [String] = []
         package var omissions = Omissions()
     }
 
     /// Whether to import although acknowledged writes may be missing.
     package var isLossy = false
+    /// The voters in ZooKeeper's configuration. The files of ZooKeeper 3.4 do not list them.
+    package var configuredQuorum: ZooKeeperQuorum?
     private let sources: [ZooKeeperDirectory]
     /// The directory in which compressed snapshots are decompressed.
     private let scratch: FilePath
@@ -82,22 +83,20 @@ package struct ZooKeeperImport {
     }
 
     /// Notes whether the directories of an ensemble are a quorum.
-    private func check(_ quorum: ZooKeeperQuorum?, _ report: inout Report) {
-        let ids = Set(sources.compactMap(\.serverID))
+    private func check(_ storedQuorum: ZooKeeperQuorum?, _ report: inout Report) {
         let loss = "the acknowledged writes that only other servers have"
-        guard let quorum else {
-            if sources.count == 1 {
-                return report.omissions.add(loss, remedy: "give the directories of at least a quorum")
-            }
-            return report.warnings.append(
-                "acknowledged writes may be missing unless these \(sources.count) servers are a quorum; the files do not "
-                    + "list the voters")
+        let quorums = [storedQuorum, configuredQuorum].compactMap { $0 }
+        guard !quorums.isEmpty else {
+            return report.omissions.add(
+                "\(loss), unless these directories are a quorum; their files do not list the voters",
+                remedy: "pass ZooKeeper's zoo.cfg with --voters-from")
         }
-        let count = quorum.voters.intersection(ids).count
-        if count >= quorum.size { return }
+        let ids = Set(sources.compactMap(\.serverID))
+        func count(in quorum: ZooKeeperQuorum) -> Int { quorum.voters.intersection(ids).count }
+        guard let unmet = quorums.first(where: { count(in: $0) < $0.size }) else { return }
         report.omissions.add(
-            "\(loss): by their myid files, the directories are from \(count) of \(quorum.voters.count) voters",
-            remedy: "import those of at least \(quorum.size)")
+            "\(loss): by their myid files, the directories are from \(count(in: unmet)) of \(unmet.voters.count) voters",
+            remedy: "import those of at least \(unmet.size)")
     }
 
     private func mostAdvanced(_ onStep: (String) -> Void) throws(EngineError) -> ZooKeeperDirectory {
