@@ -1,6 +1,8 @@
 """The recovery tools, with a source or a default that looks right and is not."""
 
+import re
 import shutil
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import pytest
@@ -64,6 +66,30 @@ def test_an_undo_does_not_take_the_last_deletion_of_a_server_that_is_cut_off(tmp
         aviaryctl("get", "/a", "-s", target.hosts, status=66)
 
 
+@pytest.mark.parametrize("end", [Aviary.stop, Aviary.kill])
+def test_an_undo_does_not_take_the_last_deletion_of_a_member_that_is_down(tmp_path, end):
+    with Cluster(tmp_path, 3) as cluster:
+        one, two, _ = cluster.start()
+        create_and_delete(one, "old")
+        aviaryctl("create", "/later", "-s", one.hosts)
+        end(one)
+        create_and_delete(two, "new")
+        said = aviaryctl("restore-subtree", one.data, "/a", "--undo-delete", "-s", two.hosts, status=65)
+        assert "stopped member" in said
+        aviaryctl("get", "/a", "-s", two.hosts, status=66)
+        aviaryctl("restore-subtree", one.data, "/a", "--to-zxid", re.findall(r"--to-zxid (0x\w+)", said)[0], "-s", two.hosts)
+        assert aviaryctl("get", "/a", "-s", two.hosts).strip() == "old"
+
+
+def test_a_frozen_member_is_refused_instead_of_awaited(tmp_path):
+    with Cluster(tmp_path, 3) as cluster, ThreadPoolExecutor() as pool:
+        one, _, _ = cluster.start()
+        one.pause()
+        backup = pool.submit(aviaryctl, "snapshot", one.data, "--to", tmp_path / "backup", status=69)
+        assert "no response within" in aviaryctl("store", "dump", one.data, status=65)
+        assert "no response within" in backup.result()
+
+
 @pytest.mark.parametrize("evidence", ["peers", "outdated"])
 def test_an_old_copy_does_not_count_toward_a_majority(tmp_path, evidence):
     with Cluster(tmp_path / "cluster", 3) as cluster:
@@ -105,8 +131,6 @@ def test_a_directory_that_its_peers_have_contradicted_is_no_complete_source(tmp_
         assert reason in aviaryctl("store", "dump", one.data, status=65)
         assert reason in aviaryctl("snapshot", one.data, "--to", tmp_path / "backup", status=65)
         assert "/a" in znodes(one.data, "--lossy")
-        if marker == "outdated":
-            assert reason in aviaryctl("restore-subtree", one.data, "/a", "--undo-delete", "-s", one.hosts, status=65)
         recover = ["recover-quorum", one.data, two.data, three.data, "--to"]
         assert aviaryctl_json(*recover, tmp_path / "from-another")["complete"]
         for server in (two, three):
@@ -206,5 +230,8 @@ def test_zookeeper_files_without_a_list_of_voters_need_the_configuration(server,
     assert "--voters-from" in run(sources[:2], status=65)
     assert "from 2 of 5 voters" in run(sources[1:], "--voters-from", "zoo.cfg", status=65)
     assert "standalone" in run(sources[:3], "--voters-from", "standalone.cfg", status=73)
+    (sources[0] / "version-2/currentEpoch").rename(tmp_path / "epoch")
+    assert "from 1 of 5 voters" in run(sources[:1], "--voters-from", "zoo.cfg", status=65)
+    (tmp_path / "epoch").rename(sources[0] / "version-2/currentEpoch")
     run(sources[:3], "--voters-from", "zoo.cfg")
     assert "/a" in znodes(tmp_path / "new")

@@ -59,9 +59,6 @@ struct CreateSnapshot: AsyncParsableCommand {
     @Flag(help: "Print one JSON object: file, slot, zxid, bytes.")
     var json = false
 
-    /// The server could not write a snapshot.
-    private struct Refusal: Error { let response: ControlMessage }
-
     private typealias Members = [(name: String, value: JSONValue)]
 
     func validate() throws {
@@ -89,9 +86,8 @@ struct CreateSnapshot: AsyncParsableCommand {
         } catch let error as ControlClient.NoServer {
             throw unavailable(
                 error, in: directory ?? "", remedy: "start the server, or check the path of its data directory")
-        } catch let error as Refusal {
-            let reason = error.response["failure"] ?? "unexpected response from the server"
-            printError("aviaryctl: the snapshot failed: \(shown(reason.utf8))")
+        } catch let error as ServerRefusal {
+            printError("aviaryctl: the snapshot failed: \(shown(error.reason.utf8))")
             throw ExitCode(73)
         } catch let error as EngineError {
             printError("aviaryctl: \(error)")
@@ -110,32 +106,25 @@ struct CreateSnapshot: AsyncParsableCommand {
         guard past.moment.point == .end else { return try await build(target, from: directory) }
         let status: ControlMessage
         do {
-            status = try await readStatus(link)
+            status = try await Staleness.status(link)
         } catch {
             guard past.isGiven || access(directory, F_OK) == 0 else { throw error }
-            return try await build(target, from: directory, refusesRunningMember: !allowStale)
+            return try await build(target, from: directory, silence: allowStale ? nil : Staleness.silence(error))
         }
         if !allowStale, status["server_state"] != "standalone" { try await waitUntilCurrent(link) }
         if past.isGiven { return try await build(target, from: directory) }
         do {
             report(absolute(target.name), try await download(link, to: target))
-        } catch let refusal as Refusal {
+        } catch let refusal as ServerRefusal {
             guard let slot = refusal.response["slot"].flatMap({ UInt64($0) }) else { throw refusal }
-            let failure = refusal.response["failure"] ?? ""
-            printError("the server reports: \(failure)\nbuilding the snapshot from its transaction log instead")
+            printError("the server reports: \(refusal.reason)\nbuilding the snapshot from its transaction log instead")
             try await build(
                 target, from: directory, through: Slot(rawValue: slot), logDirectory: refusal.response["log"])
         }
     }
 
-    private func readStatus(_ link: ServerLink) async throws -> ControlMessage {
-        let status = try await link.send(ControlMessage(("command", "status")))
-        guard status["failure"] == nil else { throw Refusal(response: status) }
-        return status
-    }
-
     private func waitUntilCurrent(_ link: ServerLink) async throws {
-        guard let age = try await Staleness.lasting(status: { try await readStatus(link) }) else { return }
+        guard let age = try await Staleness.lasting(link) else { return }
         printError(
             """
             aviaryctl: refusing a stale backup: this server has been cut off from its cluster or behind it for at \
@@ -148,7 +137,7 @@ struct CreateSnapshot: AsyncParsableCommand {
         try await target.write { append in
             let request = ControlMessage(("command", "snapshot"), ("stream", "yes"))
             let response = try await requestSnapshot(request, link) { try append($0) }.response
-            guard response.bodyByteCount != nil else { throw Refusal(response: response) }
+            guard response.bodyByteCount != nil else { throw ServerRefusal(response: response) }
             return members(of: response)
         }
     }
@@ -166,7 +155,7 @@ struct CreateSnapshot: AsyncParsableCommand {
             _ = progress(bytes.count)
         }
         guard let name = response["file"].flatMap({ FilePath($0).lastComponent }) else {
-            throw Refusal(response: response)
+            throw ServerRefusal(response: response)
         }
         return ((directory.map { "\($0)/" } ?? "") + "snapshots/\(name.string)", response)
     }
@@ -176,10 +165,10 @@ struct CreateSnapshot: AsyncParsableCommand {
     /// - Parameters:
     ///   - slot: the last slot that the running server has applied.
     ///   - logDirectory: the running server's `dataLogDir`.
-    ///   - refusesRunningMember: set if no server has confirmed that the directory is current.
+    ///   - silence: why no server has confirmed that the directory is current, if a running member must do so.
     private func build(
         _ target: BackupTarget, from directory: String, through slot: Slot = .none, logDirectory: String? = nil,
-        refusesRunningMember: Bool = false
+        silence: String? = nil
     ) async throws {
         let scratch = target.isStream ? try ScratchDirectory(ScratchOptions.defaultPrefix) : nil
         defer { withExtendedLifetime(scratch) {} }
@@ -190,10 +179,10 @@ struct CreateSnapshot: AsyncParsableCommand {
             let source = try StoppedDirectory.history(
                 at: directory, logDirectory: self.logDirectory ?? logDirectory, archive: past.archive.archive,
                 scratch: FilePath("\(file).scratch"))
-            if refusesRunningMember, source.isRunningMember {
+            if let silence, source.isRunningMember {
                 throw ExitCode.unavailable.printing(
-                    "refusing a backup that may be stale: the member that uses \(directory) does not respond there, and "
-                        + "may be behind its cluster; \(Staleness.remedyOfSilence), or pass --allow-stale")
+                    "refusing a backup that may be stale: \(silence); \(Staleness.remedyOfSilence), or pass --allow-stale"
+                )
             }
             written = try past.write(source, to: file, through: slot)
         }

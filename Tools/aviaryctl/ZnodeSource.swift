@@ -37,10 +37,11 @@ struct ZnodeSource {
 
     /// Throws if the tree may lack acknowledged writes, unless `isLossy` is set.
     func open() throws(EngineError) -> StoppedTree {
+        try staleness.require(accepted: isLossy)
         let tree = try openAvailable(awaitsAcceptedSlots: moment == .end)
-        var omissions = tree.omissions(at: moment, isLossy: isLossy)
-        if omissions.losses.isEmpty, !staleness.losses.isEmpty { omissions = staleness }
+        let omissions = tree.omissions(at: moment, isLossy: isLossy)
         try omissions.require(accepted: isLossy)
+        staleness.report()
         omissions.report()
         return tree
     }

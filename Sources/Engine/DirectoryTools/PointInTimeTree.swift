@@ -85,7 +85,8 @@ package struct PointInTimeTree {
         try checkClocks(after: tree)
         let omissions = tree.omissions(at: hasReached ? moment : .end, isLossy: isLossy)
         if acceptsTimeAfterEnd {
-            try omissions.require(accepted: false, otherwise: "open an earlier state, such as that at \(tree.position)")
+            let earlier = "open an earlier state, such as that at \(tree.position)"
+            try omissions.require(accepted: false, otherwise: directory.divergence == nil ? earlier : "open a backup")
         } else {
             try omissions.require(accepted: isLossy)
         }

@@ -31,6 +31,8 @@ package final class StoppedDirectory {
     package var isRunning: Bool { directory.access == .unlocked }
     /// Whether a member of a cluster is using the directory. Only that member can tell whether it is behind.
     package var isRunningMember: Bool { isRunning && hasLog && !isSoleVoter }
+    /// Whether writes may have continued without this source: it is an archive, or a stopped member of a cluster.
+    package var mayBeSuperseded: Bool { isArchiveOnly || !isRunning && !isSoleVoter }
     /// Whether the directory's own store can be read.
     package var hasStore: Bool { !isRunning && !isArchiveOnly }
     /// The source's path, for messages.
@@ -39,7 +41,7 @@ package final class StoppedDirectory {
     /// An omission if the server has found that its tree differs from a peer's. Its snapshots may differ too.
     var divergence: String? {
         DirectoryMarker.ofStore.first { $0.isRecorded(in: directory) }.map {
-            "a tree that the cluster agrees on, because that of \(name) differs from a peer's, and is \($0.rawValue)"
+            "the agreed tree, because the tree in \(name) differs from a peer's (\($0.rawValue))"
         }
     }
 
@@ -217,11 +219,6 @@ package final class StoppedDirectory {
     /// Whether the path is a data directory.
     package static func isThere(_ path: String) -> Bool {
         (try? DataDirectory.exists(at: FilePath(path))) ?? false
-    }
-
-    /// Whether a server has refused the directory, because a peer has seen it sync more than it holds.
-    package static func isOldCopy(_ path: String) -> Bool {
-        DirectoryMarker.outdated.isRecorded(in: FilePath(path), RealFileSystem())
     }
 
     /// Whether the directory has a log. It has none before its first start.

@@ -13,7 +13,7 @@ extension ControlClient {
             }
             defer { group.cancelAll() }
             if case let response?? = try await group.next() { return response }
-            throw EngineError(.stopped, "\(directory): no response within --timeout")
+            throw EngineError(.stopped, "\(directory): no response within \(limit)")
         }
     }
 }

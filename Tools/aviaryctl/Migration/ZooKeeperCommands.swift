@@ -53,7 +53,7 @@ struct ImportZooKeeperCommand: AsyncParsableCommand {
     @OptionGroup var zooKeeper: ZooKeeperOptions
     @Option(
         name: .customLong("voters-from"),
-        help: "ZooKeeper's zoo.cfg, to check that the directories are a quorum. The files of ZooKeeper 3.4 need it.")
+        help: "ZooKeeper's zoo.cfg, to check that the directories are a quorum. Required for a ZooKeeper 3.4 ensemble.")
     var voterSource: String?
     /// For `aviaryctl migrate`: print no status, and end when standard input closes.
     @Flag(help: .private) var supervised = false
@@ -142,7 +142,9 @@ struct ImportZooKeeperCommand: AsyncParsableCommand {
     private func configuredQuorum(in path: String) throws -> ZooKeeperQuorum {
         if let quorum = try ZooKeeperSource(path, zooKeeper).quorum { return quorum }
         throw EngineError(
-            .misconfigured, "--voters-from: \(path) describes a standalone server; specify the ensemble's zoo.cfg")
+            .misconfigured,
+            "--voters-from: \(path) describes a standalone server; specify the ensemble's zoo.cfg, or pass --lossy instead"
+        )
     }
 
     private func keepCurrent() async throws {

@@ -23,13 +23,14 @@ struct DeletionSearch {
                 .directoryNotUsable, "\(source.path) has no history; --undo-delete needs a data directory or an archive"
             )
         }
-        try await requireCurrentHistory()
+        await source.awaitCurrentState()
         var (deletions, doubtfulSlot) = try search()
         // A running server records the results of its latest writes within a moment.
         for _ in 0..<Self.retryCount where doubtfulSlot != nil && isRunning {
             usleep(500_000)
             (deletions, doubtfulSlot) = try search()
         }
+        try requireNewestWrites(found: deletions)
         if let doubtfulSlot {
             for deletion in deletions { printError("found \(line(deletion))") }
             throw EngineError(
@@ -67,14 +68,20 @@ struct DeletionSearch {
         return .zxid(latest.zxidBefore)
     }
 
-    /// The last deletion of a server that is behind its cluster may not be the latest one.
-    private mutating func requireCurrentHistory() async throws {
-        await source.awaitCurrentState()
+    /// The last deletion in a source that lacks the newest writes may not be the latest one.
+    private func requireNewestWrites(found deletions: [SubtreeDeletion]) throws {
         var omissions = source.staleness
-        if StoppedDirectory.isOldCopy(source.path) {
-            omissions.add("any later deletion, because \(source.path) is an old copy", remedy: "use another server")
+        if try source.history().mayBeSuperseded {
+            omissions.add(
+                "any later deletion, because \(source.path) is an archive or belongs to a stopped member",
+                remedy: "use a running server's directory")
         }
-        try omissions.require(accepted: source.isLossy)
+        do {
+            try omissions.require(accepted: source.isLossy, otherwise: "replace --undo-delete with a --to-zxid")
+        } catch {
+            for deletion in deletions { printError("found \(line(deletion))") }
+            throw error
+        }
         omissions.report()
     }
 

@@ -70,7 +70,9 @@ package struct ZooKeeperImport {
         let builder = try ZooKeeperTreeBuilder(try ImportedTree(in: storePath))
         try read(source, snapshot, into: builder, &report, onStep)
         (report.lastZxid, report.digest) = (builder.imported.lastZxid, builder.digest.verdict)
-        if source.epoch("currentEpoch") != nil { check(builder.quorum, &report) }
+        // A copy of a server's directory may lack the epoch files.
+        let isMember = source.epoch("currentEpoch") != nil || builder.quorum != nil && source.serverID != nil
+        if isMember || configuredQuorum != nil { check(builder.quorum, &report) }
         try report.omissions.require(accepted: isLossy)
         let base = try builder.finish(
             acceptedEpoch: sources.compactMap { $0.epoch("acceptedEpoch") }.max() ?? 0, isBackup: source.isLoneSnapshot)
