@@ -57,9 +57,13 @@ need_build_tools() { need_swift && need_packages liblmdb-dev liblz4-dev zlib1g-d
 # leaves out the data for debuggers, which takes time to produce. The scripts rely on the products and paths of the native
 # build system, which is not the default of every toolchain.
 swift_build() {
-    local flags=()
-    [ "$1" = release ] || flags=(-debug-info-format none)
-    swift build --build-system native -c "$@" "${flags[@]}"
+    local command=(swift build --build-system native -c "$@") runtime
+    [ "$1" = debug ] || { "${command[@]}"; return; }
+    # The driver would look for the runtime beside the frontend, which a script replaces here.
+    runtime=$(swift -print-target-info | sed -n 's/.*"runtimeResourcePath": "\(.*\)".*/\1/p')
+    TOOLCHAIN_FRONTEND=$runtime/../../bin/swift-frontend "${command[@]}" -debug-info-format none \
+        -Xswiftc -resource-dir -Xswiftc "$runtime" \
+        -Xswiftc -driver-use-frontend-path -Xswiftc "$PWD/Tools/testing/swift-frontend"
 }
 
 # need_unpacked COMMAND PACKAGE: puts a command on the PATH. Debian's package is unpacked, not installed: that would

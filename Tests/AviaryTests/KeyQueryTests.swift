@@ -70,19 +70,15 @@ struct KeyQueryTests {
                 }
                 try await store.write { for name in removed { try await names.delete(name, in: $0) } }
                 model = model.union(added).subtracting(removed)
-                views =
-                    views.suffix(2) + [
-                        (try await store.openView(), model.sorted { $0.utf8.lexicographicallyPrecedes($1.utf8) })
-                    ]
+                // These keys are normalized, so strings compare as their bytes do.
+                views = views.suffix(2) + [(try await store.openView(), model.sorted())]
                 // The first listings come after rows have changed under open views.
                 for (view, all) in views where round >= 2 {
                     let low = key()
                     let high = key()
                     let isDescending = random.next() % 2 == 0
                     let limit = [1, 10, 700][round % 3]
-                    let inRange = all.filter {
-                        low.utf8.lexicographicallyPrecedes($0.utf8) && !high.utf8.lexicographicallyPrecedes($0.utf8)
-                    }
+                    let inRange = all.filter { low < $0 && $0 <= high }
                     let range = KeyRange(after: low, through: high)
                     let expected = Array((isDescending ? inRange.reversed() : inRange).prefix(limit))
                     #expect(

@@ -52,7 +52,7 @@ def test_an_old_copy_that_was_put_back_archives_once_the_newer_history_is_moved_
     shutil.copytree(server.data, tmp_path / "copy")
     with kazoo(server.start()) as client:
         for number in range(40):
-            client.create(f"/undone-{number}", bytes(1_000_000))
+            client.create(f"/undone-{number}", b"x" * 1_000_000)
     aviaryctl("snapshot", server.data)
     assert server.stop() == 0
     newer = znodes(server.data)

@@ -77,7 +77,8 @@ def test_an_undo_does_not_take_the_last_deletion_of_a_member_that_is_down(tmp_pa
         said = aviaryctl("restore-subtree", one.data, "/a", "--undo-delete", "-s", two.hosts, status=65)
         assert "stopped member" in said
         aviaryctl("get", "/a", "-s", two.hosts, status=66)
-        aviaryctl("restore-subtree", one.data, "/a", "--to-zxid", re.findall(r"--to-zxid (0x\w+)", said)[0], "-s", two.hosts)
+        zxid = re.findall(r"--to-zxid (0x\w+)", said)[0]
+        aviaryctl("restore-subtree", one.data, "/a", "--to-zxid", zxid, "-s", two.hosts)
         assert aviaryctl("get", "/a", "-s", two.hosts).strip() == "old"
 
 
@@ -151,7 +152,7 @@ def test_a_gap_hides_only_the_deletions_before_it(tmp_path):
         block = content.index(b"/lost-group") // 4096 * 4096
         content[block : block + 4096] = b"\xff" * 4096
         segment.write_bytes(content)
-        undo = ["restore-subtree", one.data, "--undo-delete", "-s", two.hosts]
+        undo = ["restore-subtree", one.data, "--undo-delete", "--lossy", "-s", two.hosts]
         assert "may hide" in aviaryctl(*undo, "/lost-group", status=73)
         aviaryctl(*undo, "/a")
         assert aviaryctl("get", "/a", "-s", two.hosts).strip() == "new"

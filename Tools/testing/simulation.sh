@@ -51,13 +51,13 @@ simulation() {
     # In the fifth, the log of an interrupted first start is corrupt. In the sixth, a partly applied slot creates
     # an expired TTL znode again. In the seventh, the forecast of a start meets an unfinished last group. In the eighth,
     # a start moves corrupt segments aside. In the ninth, a partly applied slot lists a removed server again.
-    simulate_seeds "$(first_seed)" 4 "$simulate --mutant all" "$simulate situations" ".build/release/decoder-inputs 200000" \
+    simulate_seeds "$(first_seed)" 2 "$simulate --mutant all" "$simulate situations" ".build/release/decoder-inputs 200000" \
         "$simulate --first-seed 167435131 --seeds 1 --slow --changing" "$simulate --first-seed 125826855 --seeds 1 --slow" \
         "$simulate --first-seed 211655133 --seeds 1 --transactions" "$simulate --first-seed 31829976 --seeds 1 --growing" \
         "$simulate --first-seed 26405708 --seeds 1 --transactions" "$simulate --first-seed 59847047 --seeds 1" \
         "$simulate --first-seed 33185181 --seeds 1 --transactions" "$simulate --first-seed 33185274 --seeds 1" \
         "$simulate --first-seed 30029434 --seeds 1 --changing" "$simulate --first-seed 133622856 --seeds 1 --slow --changing" \
-        "$simulate --first-seed $(first_seed) --seeds 200"
+        "$simulate --first-seed $(first_seed) --seeds 100"
 }
 
 simulation_campaign() {

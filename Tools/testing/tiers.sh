@@ -36,8 +36,6 @@ first_tier() {
 rest_of_debug_build() {
     swift_tests "slow Swift tests" --filter "$slow_swift_tests" --skip "Campaign|^$timed_modules"
     documentation
-    phase "the library without the trait Network"
-    check "$phase_name" swift_build debug --disable-default-traits --scratch-path .build/without-network --target Aviary
 }
 
 extended_tier() {
@@ -68,6 +66,8 @@ extended_tier() {
 }
 
 variants() {
+    phase "the library without the trait Network"
+    check "$phase_name" swift_build debug --disable-default-traits --scratch-path .build/without-network --target Aviary
     blackbox "black-box tests on the disk" .build/release "$conformance" "${workers[@]}" \
         -m "not campaign and not benchmark and not alone and not disk"
     blackbox "black-box tests with client loops" .build/release "${workers[@]}" --client-loops 2 -m "not alone" \

@@ -45,20 +45,20 @@ package enum Situation: String, CaseIterable, Sendable {
     /// Where the search begins. Replace a seed with the one that `simulate situations` prints when it gets slow.
     package var firstSeed: UInt64 {
         switch self {
-        case .forwardResentOnBusyLink: 1_230_001_444
+        case .forwardResentOnBusyLink: 1_230_001_590
         case .overtakenForwardResent: 70_212
-        case .proposalResentOnBusyLink: 70_829_640
-        case .proposalResentAmongFive: 179_854_554_242
-        case .saturatedLinkBroken: 97_002_163
-        case .flappingLeader: 71_080_133
+        case .proposalResentOnBusyLink: 70_829_666
+        case .proposalResentAmongFive: 179_854_554_257
+        case .saturatedLinkBroken: 97_002_251
+        case .flappingLeader: 71_080_224
         case .slowLeader: 71_000_388
-        case .votersStaleAfterLongSlot: 208_973_572
-        case .soleVoterTorn: 1_510_000_444
-        case .soleVoterManyTorn: 98_002_168
+        case .votersStaleAfterLongSlot: 208_973_607
+        case .soleVoterTorn: 1_510_000_492
+        case .soleVoterManyTorn: 98_002_305
         case .followerAhead, .followerAheadAmongFive: 1
-        case .damageBeforeFailedSync: 55_710_071
-        case .expiryBeforeOpening: 17_983_263_885
-        case .viewWithinSlot: 226_054_149
+        case .damageBeforeFailedSync: 55_710_110
+        case .expiryBeforeOpening: 17_983_263_893
+        case .viewWithinSlot: 226_054_158
         }
     }
 

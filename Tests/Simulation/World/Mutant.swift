@@ -266,16 +266,19 @@ package enum Mutant: String, CaseIterable, Sendable {
     /// Where the search begins by default. Record the seed that `simulate --mutant` prints when it needs many runs.
     package var firstSeed: UInt64 {
         switch self {
-        case .learnerVotes: 5_186
-        case .leaseUnnoted: 5_092
-        case .faultyAsNone: 5_077
-        case .promiseWithoutEntries: 5_053
-        case .readBeforeClock: 5_046
-        case .readIndexStale, .readIndexReused: 5_036
-        case .acceptedEarly: 5_033
-        case .rangesUnchecked: 5_048
-        case .promiseForgotten: 5_093
-        case .votesBeforeReadmission, .readBeforeEvents, .holdIgnored: 5_030
+        case .learnerVotes: 5_210
+        case .promiseForgotten: 5_151
+        case .leaseUnnoted: 5_132
+        case .faultyAsNone: 5_084
+        case .promiseWithoutEntries: 5_081
+        case .rangesUnchecked: 5_050
+        case .readBeforeClock: 5_049
+        case .votesBeforeReadmission: 5_045
+        case .readBeforeEvents: 5_038
+        case .readIndexStale, .readIndexReused, .acceptedEarly: 5_036
+        case .holdIgnored: 5_030
+        case .lostCleanupWakeUp: 5_026
+        case .staleSync: 5_024
         default: 5_021
         }
     }
