@@ -272,4 +272,5 @@ def test_a_cut_off_server_gives_a_stale_backup_only_on_request(tmp_path):
         aviaryctl(*words, "--allow-stale")
         assert "/acknowledged" not in znodes("today")
         stale.stop()
-        aviaryctl(*words)
+        assert "is stopped" in aviaryctl(*words, status=UNAVAILABLE)
+        aviaryctl(*words, "--allow-stale")

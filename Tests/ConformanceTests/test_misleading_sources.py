@@ -82,6 +82,34 @@ def test_an_undo_does_not_take_the_last_deletion_of_a_member_that_is_down(tmp_pa
         assert aviaryctl("get", "/a", "-s", two.hosts).strip() == "old"
 
 
+def test_a_backup_job_on_a_stopped_member_fails_and_keeps_the_last_backup(tmp_path):
+    with Cluster(tmp_path / "cluster", 3) as cluster:
+        one, two, _ = cluster.start()
+        backup = tmp_path / "backup"
+        aviaryctl("create", "/before", "-s", one.hosts)
+        aviaryctl("snapshot", one.data, "--to", backup)
+        saved = backup.stat().st_ino
+        assert one.stop() == 0
+        cluster.leader()
+        aviaryctl("create", "/after", "-s", two.hosts)
+        for words in ([backup], ["-"], [backup, "--lossy"]):
+            said = aviaryctl("snapshot", one.data, "--to", *words, status=69)
+            assert "is stopped" in said and "--allow-stale" in said and "recover-quorum" in said
+        assert backup.stat().st_ino == saved
+        aviaryctl("snapshot", one.data, "--to", backup, "--allow-stale")
+        assert {"/before", "/after"} & set(znodes(backup)) == {"/before"}
+
+
+def test_one_directory_given_twice_is_no_majority(tmp_path):
+    with Cluster(tmp_path / "cluster", 3) as cluster:
+        one, _, _ = cluster.start()
+    (tmp_path / "link").symlink_to(one.data)
+    for twin in (one.data, tmp_path / "link"):
+        said = aviaryctl("recover-quorum", one.data, twin, "--to", tmp_path / "merged", status=64)
+        assert "each data directory once" in said
+        assert not (tmp_path / "merged").exists()
+
+
 def test_a_frozen_member_is_refused_instead_of_awaited(tmp_path):
     with Cluster(tmp_path, 3) as cluster, ThreadPoolExecutor() as pool:
         one, _, _ = cluster.start()
@@ -130,7 +158,7 @@ def test_a_directory_that_its_peers_have_contradicted_is_no_complete_source(tmp_
         reason = "old copy" if marker == "outdated" else "differs from a peer's"
         assert reason in aviaryctl("restore", one.data, tmp_path / "after", status=65)
         assert reason in aviaryctl("store", "dump", one.data, status=65)
-        assert reason in aviaryctl("snapshot", one.data, "--to", tmp_path / "backup", status=65)
+        assert reason in aviaryctl("snapshot", one.data, "--to", tmp_path / "backup", "--allow-stale", status=65)
         assert "/a" in znodes(one.data, "--lossy")
         recover = ["recover-quorum", one.data, two.data, three.data, "--to"]
         assert aviaryctl_json(*recover, tmp_path / "from-another")["complete"]

@@ -42,8 +42,8 @@ def test_a_crashed_member_gives_no_tree_without_its_undecided_slots(tmp_path):
             leader.kill()
     data, target = leader.data, tmp_path / "target"
     for words in (
-        ["snapshot", data, "--to", target], ["restore", data, target], ["export-zookeeper", data, target],
-        ["store", "dump", data],
+        ["snapshot", data, "--to", target, "--allow-stale"], ["restore", data, target],
+        ["export-zookeeper", data, target], ["store", "dump", data],
     ):
         said = aviaryctl(*words, status=DAMAGED)
         assert "recover-quorum" in said and "--lossy" in said and "/acknowledged" not in said

@@ -84,7 +84,7 @@ def produce(command: str, folders: list, target: pathlib.Path, empty: Aviary, op
     """The resulting tree, or None after a failure, and what the command has said."""
     source = folders[0]
     words = {
-        "snapshot": ["snapshot", source, "--to", target],
+        "snapshot": ["snapshot", source, "--to", target, "--allow-stale"],
         "restore": ["restore", source, target],
         "export": ["export-zookeeper", source, target],
         "dump": ["store", "dump", source, "--json"],

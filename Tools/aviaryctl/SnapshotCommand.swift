@@ -29,9 +29,10 @@ struct CreateSnapshot: AsyncParsableCommand {
 
             \(ServerTarget.discussion)
 
-            A stopped server and an archive need --to. With --to, the snapshot can also be of an earlier zxid or \
-            time, as far back as the directory's snapshots and log reach. The directory is not changed. The \
-            target's file system needs free space for a copy of the whole store.
+            A stopped server and an archive need --to. The newest state of a stopped member of a cluster also \
+            needs --allow-stale. With --to, the snapshot can be of an earlier zxid or time, as far back as the \
+            directory's snapshots and log reach. The directory is not changed. The target's file system needs \
+            free space for a copy of the whole store.
 
             Examples:
               aviaryctl snapshot /var/lib/aviary --to /backup/today
@@ -53,7 +54,7 @@ struct CreateSnapshot: AsyncParsableCommand {
             "Where to write the snapshot: a file, a pipe, or - for standard output. An earlier backup of the same cluster is replaced."
     )
     var path: String?
-    @Flag(help: "Accept a server that is cut off from its cluster, is behind it, or does not respond.")
+    @Flag(help: "Accept a member of a cluster that is stopped, cut off, behind or unresponsive.")
     var allowStale = false
     @OptionGroup var past: PointInTimeOptions
     @Flag(help: "Print one JSON object: file, slot, zxid, bytes.")
@@ -165,7 +166,7 @@ struct CreateSnapshot: AsyncParsableCommand {
     /// - Parameters:
     ///   - slot: the last slot that the running server has applied.
     ///   - logDirectory: the running server's `dataLogDir`.
-    ///   - silence: why no server has confirmed that the directory is current, if a running member must do so.
+    ///   - silence: why no server has confirmed that the directory is current, if a member of a cluster must do so.
     private func build(
         _ target: BackupTarget, from directory: String, through slot: Slot = .none, logDirectory: String? = nil,
         silence: String? = nil
@@ -179,10 +180,9 @@ struct CreateSnapshot: AsyncParsableCommand {
             let source = try StoppedDirectory.history(
                 at: directory, logDirectory: self.logDirectory ?? logDirectory, archive: past.archive.archive,
                 scratch: FilePath("\(file).scratch"))
-            if let silence, source.isRunningMember {
+            if let silence, let doubt = Staleness.doubt(about: source, silence: silence) {
                 throw ExitCode.unavailable.printing(
-                    "refusing a backup that may be stale: \(silence); \(Staleness.remedyOfSilence), or pass --allow-stale"
-                )
+                    "refusing a backup that may be stale: \(doubt), or pass --allow-stale")
             }
             written = try past.write(source, to: file, through: slot)
         }

@@ -50,6 +50,16 @@ enum Staleness {
         return omissions
     }
 
+    /// Why a member's directory, for which no server answers, may lack acknowledged writes, and the remedy.
+    ///
+    /// Returns nil for any other source. An archive always lags, so an operator who specifies one expects that.
+    static func doubt(about source: StoppedDirectory, silence: String) -> String? {
+        if source.isRunningMember { return "\(silence); \(remedyOfSilence)" }
+        guard source.hasStore, source.hasLog, !source.isSoleVoter else { return nil }
+        return "this member is stopped, and its cluster may have continued without it; use a running member, "
+            + "merge the directories of a stopped cluster with aviaryctl recover-quorum"
+    }
+
     /// Describes an error of `status`.
     static func silence(_ error: any Error) -> String {
         let cause = (error as? ControlClient.NoServer)?.reason ?? (error as? ServerRefusal)?.reason ?? "\(error)"
